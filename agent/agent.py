@@ -45,9 +45,9 @@ from frontends.site import offsite
 from frontends.site.machine_options import MachineOptions
 from frontends.site.reading import SiteError
 from frontends.site.services import HAPROXY
-from watchword.client import Client
 from watchword.credentials import load_credentials
 from watchword.errors import WatchwordError
+from watchword.internal_client import InternalClient
 from watchword.lookups import host_of
 from watchword.machines import STILL_STARTING
 from watchword.profile import Profile
@@ -80,7 +80,7 @@ class Agent:
         self._kept = kept or Kept()
         self._good = Delivery.FromString(self._kept.delivery)
         self._launcher.note(self._good)
-        self._client = Client(replace(profile, endpoints=self._kept.endpoints or profile.endpoints))
+        self._client = InternalClient(replace(profile, endpoints=self._kept.endpoints or profile.endpoints))
         self._running: dict[str, Supervised] = {}
         self._backups = NodeBackups(options)
         self._offsite = OffsiteWatch(options, self._backups, lambda: self._running.get(offsite.SERVICE))
@@ -284,7 +284,7 @@ class Agent:
         except SiteError as error:
             return short(str(error))
 
-    async def _plans(self, delivery: Delivery, client: Client | None) -> list[Plan]:
+    async def _plans(self, delivery: Delivery, client: InternalClient | None) -> list[Plan]:
         """Raises SiteError, and with a client WatchwordError."""
         self._launcher.note(delivery)
         plans = await asyncio.to_thread(plans_of, delivery, self._options, self._launcher.state)

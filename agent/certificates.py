@@ -16,8 +16,9 @@ from agent.plans import Plan
 from cluster.node.certificates.checks import is_under
 from cluster.node.configuration.options import load_configuration
 from frontends.site.services import NO_CLIENTS, PROFILE
-from watchword.client import TIMEOUT_S, Client
+from watchword.client import TIMEOUT_S
 from watchword.credentials import load_credentials
+from watchword.internal_client import InternalClient
 from watchword.machines import machine_in
 from watchword.profile import Profile
 
@@ -56,7 +57,7 @@ async def enroll_by_node(config: Path, directory: Path) -> None:
         await enroll(client, node.options.name, directory, (str(node.client),))
 
 
-async def renew_own(client: Client, profile: Profile) -> None:
+async def renew_own(client: InternalClient, profile: Profile) -> None:
     """Renew the agent's certificate if that is due."""
     if is_due(profile.certificate_file.read_bytes(), datetime.now(UTC)):
         answer = await client.issue_certificate((), request_of(profile.key_file))
@@ -64,7 +65,7 @@ async def renew_own(client: Client, profile: Profile) -> None:
         client.use_credentials(load_credentials(profile, datetime.now(UTC)))
 
 
-async def add_certificate(plan: Plan, kept: Kept, profile: Profile, client: Client | None) -> Plan | None:
+async def add_certificate(plan: Plan, kept: Kept, profile: Profile, client: InternalClient | None) -> Plan | None:
     """The plan with its profile; None if it has no certificate and there is no `client`. `kept` gains a new one."""
     if plan.command in NO_CLIENTS:
         return plan

@@ -5,14 +5,14 @@ from pathlib import Path
 from typing import Final
 
 from agent.machine.client_files import stage_client_files
-from watchword.client import Client
 from watchword.errors import InvalidArgument
+from watchword.internal_client import InternalClient
 
 CLIENT: Final = "client"  # in an agent's directory, the folder with its profile
 
 
 async def enroll(
-    client: Client, name: str, directory: Path, endpoints: Sequence[str], services: Sequence[str] = ()
+    client: InternalClient, name: str, directory: Path, endpoints: Sequence[str], services: Sequence[str] = ()
 ) -> None:
     """Add the machine, and write its agent's key, certificate and profile into the agent's directory."""
     try:

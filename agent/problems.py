@@ -11,8 +11,8 @@ from agent.machine import sealing
 from agent.machine.host import Host, this_host
 from cluster.node.directory import FENCED
 from cluster.state.site.records import PROBLEM_BYTES_MAX
-from watchword.client import Client
 from watchword.errors import one_line
+from watchword.internal_client import InternalClient
 from watchword.problems import MACHINE_PROBLEMS_MAX, notice, warning
 from watchword.v1.problems_pb2 import SiteProblem
 
@@ -24,7 +24,7 @@ class ProblemReports:
         self._directory = directory
         self._of_node: list[SiteProblem] = []
 
-    async def send(self, client: Client, of_agent: Iterable[SiteProblem] = ()) -> None:
+    async def send(self, client: InternalClient, of_agent: Iterable[SiteProblem] = ()) -> None:
         found = [
             *self._of_node,
             *of_agent,

@@ -28,8 +28,8 @@ from frontends.site import services
 from frontends.site.browsers import Entrance, entrances_of
 from frontends.site.machine_options import MachineOptions
 from frontends.site.reading import SiteError, tables_in
-from watchword.client import Client
 from watchword.errors import WatchwordError
+from watchword.internal_client import InternalClient
 from watchword.v1.site_pb2 import CertificateReport, Delivery
 
 JOB_S: Final = 240.0
@@ -78,7 +78,7 @@ class Renewal:
 
     def __init__(
         self,
-        client: Client,
+        client: InternalClient,
         launcher: Launcher,
         machine: MachineOptions,
         log: FilteringBoundLogger,

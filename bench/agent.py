@@ -20,8 +20,8 @@ from cluster.node.bootstrap import CONFIGURATION_FILE
 from frontends.site.texts import dump_toml
 from tools.cluster.services_view import is_pending
 from tools.site import changes
-from watchword.client import Client
 from watchword.errors import FailedPrecondition
+from watchword.internal_client import InternalClient
 
 MACHINE = "node-1"
 POLL_S = 0.2
@@ -51,7 +51,7 @@ async def running(
     own.mkdir(mode=0o700)
     (own / OPTIONS_FILE).write_text(dump_toml({"radius_listen": [f"{LOOPBACK}:{radius_port}"], **options}))
     words = ("agent", "--dir", str(own), "--node", str(cluster.directory / MACHINE / CONFIGURATION_FILE))
-    async with Client(profile_of(cluster, MACHINE)) as operator:
+    async with InternalClient(profile_of(cluster, MACHINE)) as operator:
         await until_upgraded(operator)
         for name, value in secrets.items():
             await changes.store_secret(operator, name, value)
@@ -61,7 +61,7 @@ async def running(
             yield Agent(process.pid, radius_port)
 
 
-async def until_upgraded(operator: Client) -> None:
+async def until_upgraded(operator: InternalClient) -> None:
     """Wait until the new nodes have agreed on their command version."""
     async with asyncio.timeout(READY_S):
         while True:
@@ -73,7 +73,7 @@ async def until_upgraded(operator: Client) -> None:
                 return
 
 
-async def _until_taken(operator: Client, process: asyncio.subprocess.Process, log: Path) -> None:
+async def _until_taken(operator: InternalClient, process: asyncio.subprocess.Process, log: Path) -> None:
     async with asyncio.timeout(READY_S):
         while not (found := await operator.list_machines()).machines or is_pending(found.machines[0], found):
             assert process.returncode is None, f"the agent has ended: {log.read_text()}"  # noqa: ASYNC240

@@ -49,7 +49,7 @@ from frontends.console.pages import Console
 from frontends.console.service import PARTS
 from frontends.console.trail_search import SHOWN
 from tests.support.web.entra import StandIn
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 from watchword.profile import load_profile
 from watchword.v1.administration_pb2 import ROLE_OPERATOR
 from watchword.v1.self_service_pb2 import DEVICE_TYPE_PASSKEY, Link
@@ -134,7 +134,7 @@ def with_history(state: State, directory: Path) -> State:
     return State.load(state.position, sorted([*state.records(), *counted]))
 
 
-async def _passkey_of_operator(operator: Client, profile: Path, origin: str) -> str:
+async def _passkey_of_operator(operator: InternalClient, profile: Path, origin: str) -> str:
     """Add an operator with a passkey, which the forms need. Returns a proof for signing in."""
     await operator.set_settings(Settings(passkey_domain="localhost", passkey_origins=origin))
     await operator.add_user("olga")
@@ -142,7 +142,7 @@ async def _passkey_of_operator(operator: Client, profile: Path, origin: str) -> 
         Link(secret=(await operator.show_link("olga")).secret, browser=bytes(16)),
         Browser(origin, secrets.token_bytes(16)),
     )
-    async with Client(load_profile(profile)) as portal:
+    async with InternalClient(load_profile(profile)) as portal:
         session = (await portal.open_session(link=link)).session
         options = (await portal.add_device(session, DEVICE_TYPE_PASSKEY)).passkey_options
         added = await portal.confirm_device(session, passkey=passkey.create(options))
@@ -182,7 +182,7 @@ async def measure(directory: Path) -> float:
     )
     history.rename(directory / "node-1" / DIRECTORY)
     slowest_s = 0.0
-    async with running(cluster), Client(profile_of(cluster, "node-1"), timeout_s=pages.WAIT_S) as operator:
+    async with running(cluster), InternalClient(profile_of(cluster, "node-1"), timeout_s=pages.WAIT_S) as operator:
         await pages.add_applications(operator)
         async with pages.web_program(cluster, operator, StandIn()) as (base, _), pages.browser_at(base) as browser:
             await _indexed(cluster)

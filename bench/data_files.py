@@ -33,7 +33,7 @@ from bench.headline import FrontEnds
 from bench.open_loop import arrivals, run
 from bench.stream import profile_of
 from cluster.node.bootstrap import CONFIGURATION_FILE
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 
 USERS = 100_000
 MANY_USERS = 500_000  # from here on one round is enough
@@ -64,7 +64,7 @@ async def measure_new(directory: Path, people: int = USERS) -> dict[str, float]:
         start_s = max(each.serves_s for each in (await cluster.ready()).values())
         async with AsyncExitStack() as stack:
             profile = replace(profile_of(cluster, "node-1"), endpoints=tuple(cluster.endpoints.values()))
-            front_ends = FrontEnds([await stack.enter_async_context(Client(profile))], SIGNING_IN)
+            front_ends = FrontEnds([await stack.enter_async_context(InternalClient(profile))], SIGNING_IN)
             seeds = count()
 
             async def sign_ins(seconds: float) -> list[float]:

@@ -19,7 +19,7 @@ from bench.figures import median
 from bench.headline import FrontEnds
 from bench.open_loop import Call, arrivals, run
 from bench.stream import profile_of
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 
 A_SECOND = 100.0
 WATCHED_S = 3.0
@@ -38,7 +38,9 @@ async def measure_new(directory: Path, times: int = TIMES) -> dict[str, Any]:
         profile = replace(profile_of(cluster, "node-1"), endpoints=tuple(cluster.endpoints.values()))
         rounds = []
         async with AsyncExitStack() as stack:
-            clients = [await stack.enter_async_context(Client(profile, timeout_s=TIMEOUT_S)) for _ in range(CLIENTS)]
+            clients = [
+                await stack.enter_async_context(InternalClient(profile, timeout_s=TIMEOUT_S)) for _ in range(CLIENTS)
+            ]
             front_ends = FrontEnds(clients, USERS)
             await run(arrivals(A_SECOND, 1.0, 0), front_ends.sign_in)
             for number in range(times):

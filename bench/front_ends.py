@@ -25,7 +25,7 @@ from bench.rounds import Load, Round, one_round
 from bench.stream import profile_of
 from datastore.private_files import replace_file
 from frontends.web.signing import new_key_file
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 from watchword.v1.administration_pb2 import ROLE_FRONTEND
 
 CALLERS = 32
@@ -103,7 +103,7 @@ async def until_leader_is_known(sign_ins: Collection[callers.SignIn]) -> None:
 async def _client_files(cluster: ClusterUnderTest, nodes: Sequence[str]) -> tuple[Path, str]:
     """Make the folder of a front end that asks these nodes. Returns it, and the secret of its applications."""
     own, secret = cluster.directory / "-".join(("front-end", *nodes)), secrets.token_hex(32)
-    async with Client(profile_of(cluster, nodes[0])) as operator:
+    async with InternalClient(profile_of(cluster, nodes[0])) as operator:
         with stage_client_files(own, own.name) as made:
             answer = await operator.add_client(own.name, [ROLE_FRONTEND], made.request)
             made.finish(answer.certificate_chain, answer.root_certificate, [cluster.endpoints[each] for each in nodes])

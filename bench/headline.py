@@ -22,7 +22,7 @@ from bench.open_loop import Call, arrivals, longest_gap_s, run, spread
 from bench.population import LoadUser
 from bench.proxy import Proxy, in_front_of
 from bench.stream import profile_of
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 
 A_SECOND = 300.0
 SECONDS = 60.0
@@ -39,7 +39,7 @@ SEED = 1
 class FrontEnds:
     """Clients and people that take turns. Each person uses the next code of a token."""
 
-    def __init__(self, clients: Sequence[Client], people: int) -> None:
+    def __init__(self, clients: Sequence[InternalClient], people: int) -> None:
         self._clients = clients
         self._people = [LoadUser(number) for number in range(people)]
 
@@ -72,7 +72,9 @@ async def measure_new(directory: Path, seconds: float = SECONDS) -> dict[str, An
 async def _measure(cluster: ClusterUnderTest, proxy: Proxy, seconds: float) -> dict[str, Any]:
     async with AsyncExitStack() as stack:
         profile = replace(profile_of(cluster, next(iter(cluster.endpoints))), endpoints=(proxy.endpoint,))
-        clients = [await stack.enter_async_context(Client(profile, timeout_s=TIMEOUT_S)) for _ in range(FRONT_ENDS)]
+        clients = [
+            await stack.enter_async_context(InternalClient(profile, timeout_s=TIMEOUT_S)) for _ in range(FRONT_ENDS)
+        ]
         front_ends = FrontEnds(clients, USERS)
         await run(arrivals(A_SECOND, WARM_UP_S, SEED), front_ends.sign_in)
         before = await asyncio.to_thread(cluster.log_count, "data_file_written")

@@ -30,7 +30,7 @@ from cluster.state.apply import State
 from cluster.state.rules.records import MEMBERSHIPS
 from frontends.web.signing import new_key_file
 from tests.support.debian_packages import program
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 from watchword.profile import load_profile
 from watchword.v1.administration_pb2 import ROLE_CONNECTOR
 
@@ -47,8 +47,8 @@ class Stores:
     cluster: ClusterUnderTest
     directory: Directory
     users: int
-    operator: Client
-    connector: Client
+    operator: InternalClient
+    connector: InternalClient
     start_s: float
 
 
@@ -111,7 +111,9 @@ async def stores(
         began = time.monotonic()
         await enter(cluster_under_test.running(cluster))
         start_s, endpoints = time.monotonic() - began, tuple(cluster.endpoints.values())
-        operator = await enter(Client(replace(profile_of(cluster, agent.MACHINE), endpoints=endpoints), timeout_s=30.0))
+        operator = await enter(
+            InternalClient(replace(profile_of(cluster, agent.MACHINE), endpoints=endpoints), timeout_s=30.0)
+        )
         await agent.until_upgraded(operator)
         await operator.replace_rules(RULES, (await operator.get_rules()).revision)
         for name in UNMATCHED:
@@ -119,7 +121,7 @@ async def stores(
         with stage_client_files(folder / "connector", "connector") as made:
             answer = await operator.add_client("connector", [ROLE_CONNECTOR], made.request)
             made.finish(answer.certificate_chain, answer.root_certificate, endpoints)
-        connector = await enter(Client(load_profile(folder / "connector" / "client.toml"), timeout_s=30.0))
+        connector = await enter(InternalClient(load_profile(folder / "connector" / "client.toml"), timeout_s=30.0))
         yield Stores(cluster, ldap, users, operator, connector, start_s)
 
 

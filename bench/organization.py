@@ -19,7 +19,7 @@ from bench.stream import profile_of
 from connectors.directory.run_state import Memory, unpack_memory
 from frontends.web.signing import new_key_file
 from tests.support.debian_packages import program
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 
 SYNCHRONIZED_S = 1_800.0
 APPLICATIONS: dict[str, dict[str, Any]] = {
@@ -42,7 +42,7 @@ class Organization:
     sign_ins: dict[str, callers.SignIn]
     machine: agent.Agent
     directory: Directory
-    operator: Client
+    operator: InternalClient
     users: int
     secret: str  # of all applications
     relay: SlowRelay | None
@@ -82,7 +82,7 @@ async def running(
         stored |= dict.fromkeys(("web", "web-key"), new_key_file("localhost", datetime.now(UTC)))
         machine = await enter(agent.running(cluster, tables, stored, haproxy=True, web_listen=[f"{LOOPBACK}:{port}"]))
         profile = replace(profile_of(cluster, agent.MACHINE), endpoints=tuple(cluster.endpoints.values()))
-        operator = await enter(Client(profile, timeout_s=30.0))
+        operator = await enter(InternalClient(profile, timeout_s=30.0))
         first = await synchronized(operator, 0)
         assert (first.people, first.problems) == (users, 0), f"the first synchronization is incomplete: {first}"
         pages = browsers.Browsers(people, port, secret)
@@ -95,7 +95,7 @@ async def running(
         yield Organization(sign_ins, machine, ldap, operator, users, secret, relay, pages)
 
 
-async def synchronized(operator: Client, after_ms: float) -> Memory:
+async def synchronized(operator: InternalClient, after_ms: float) -> Memory:
     """Wait for the end of a comparison of all users that began after this time. Raises TimeoutError."""
     async with asyncio.timeout(SYNCHRONIZED_S):
         while True:

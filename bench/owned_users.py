@@ -33,7 +33,7 @@ from cluster.state.site.records import PROGRAMS, USERS_MAX_MOST, Program
 from cluster.state.tokens.records import TOKENS, Token, TokenStatus, TokenType
 from cluster.state.users.records import USERS, User
 from factors.otp import Algorithm
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 
 EMPLOYEES: Final = 10_000
 OWNED: Final = 100_000
@@ -73,7 +73,7 @@ def with_program(owned: int, state: State) -> State:
     return State.load(state.position, sorted([*records, *owned_records(owned, now_ms)]))
 
 
-def work_of(client: Client) -> dict[str, Work]:
+def work_of(client: InternalClient) -> dict[str, Work]:
     """What is measured, by its name."""
     employees = IdleUsers(EMPLOYEES)
 
@@ -108,7 +108,7 @@ async def measure(folder: Path) -> dict[str, dict[str, float]]:
         for owned in (0, OWNED):
             cluster = ClusterUnderTest.make(folder / str(owned), EMPLOYEES, 1, amended=partial(with_program, owned))
             await stack.enter_async_context(running(cluster))
-            client = await stack.enter_async_context(Client(profile_of(cluster, "node-1"), timeout_s=30))
+            client = await stack.enter_async_context(InternalClient(profile_of(cluster, "node-1"), timeout_s=30))
             await client.find_people(READS["people, one"][1])  # it waits for the index
             sites.append(work_of(client))
         return {name: await compare(sites[0][name], sites[1][name]) for name in sites[0]}

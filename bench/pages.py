@@ -41,7 +41,7 @@ from frontends.web.signing import new_key_file
 from tests.support.web.browsers import AsyncBrowser
 from tests.support.web.entra import StandIn, form_in
 from tools.site import changes
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 from watchword.v1.administration_pb2 import ROLE_CONSOLE, ROLE_FRONTEND, ROLE_OPERATOR, ROLE_PORTAL
 from watchword.v1.console_pb2 import FindPeopleRequest
 from watchword.v1.settings_pb2 import Settings
@@ -101,10 +101,10 @@ async def measure_new(directory: Path) -> dict[str, Any]:
         async with AsyncExitStack() as stack:
             profile = replace(profile_of(cluster, "node-1"), endpoints=tuple(cluster.endpoints.values()))
             for name in cluster.endpoints:  # each reads all people once after its start, which takes seconds
-                node = await stack.enter_async_context(Client(profile_of(cluster, name), timeout_s=WAIT_S))
+                node = await stack.enter_async_context(InternalClient(profile_of(cluster, name), timeout_s=WAIT_S))
                 await node.find_people(FindPeopleRequest(text="user0123"))
             load = Load(cluster, stack.enter_context(ExitStack()), SIGNING_IN)
-            operator = await stack.enter_async_context(Client(profile))
+            operator = await stack.enter_async_context(InternalClient(profile))
             microsoft = StandIn()
             base, web = await stack.enter_async_context(web_program(cluster, operator, microsoft))
             await operator.set_settings(Settings(console_code_alone=True))
@@ -119,7 +119,7 @@ async def measure_new(directory: Path) -> dict[str, Any]:
         await asyncio.to_thread(cluster.stop)
 
 
-async def add_applications(operator: Client) -> None:
+async def add_applications(operator: InternalClient) -> None:
     """Add 50 applications, each with a rule."""
     addresses = {f"gateway-{number}": f"192.0.2.{number}" for number in range(50)}
     gateways = {
@@ -134,7 +134,7 @@ async def add_applications(operator: Client) -> None:
 
 @asynccontextmanager
 async def web_program(
-    cluster: ClusterUnderTest, operator: Client, microsoft: StandIn
+    cluster: ClusterUnderTest, operator: InternalClient, microsoft: StandIn
 ) -> AsyncIterator[tuple[str, int]]:
     """Start it. Returns its address and its process id."""
     own = cluster.directory / "web"

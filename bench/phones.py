@@ -35,8 +35,8 @@ from bench.ports import LOOPBACK
 from bench.priority import CONNECTOR, LAST, weigh, weighing
 from bench.stream import profile_of
 from demo.telephones.telephone import Telephones
-from watchword.client import Client
 from watchword.errors import Unavailable
+from watchword.internal_client import InternalClient
 from watchword.v1.administration_pb2 import ROLE_CALLER
 from watchword.v1.challenges_pb2 import Outcome
 from watchword.v1.people_pb2 import METHOD_PHONE_CALL, Person, PersonChange
@@ -79,7 +79,7 @@ lines = 1000
 class Callers:
     """People with telephones. Each is called once, so that no limit or pause changes the result."""
 
-    def __init__(self, client: Client) -> None:
+    def __init__(self, client: InternalClient) -> None:
         self._client, self._numbers = client, count()
         self.refused: Counter[str] = Counter()  # before a phone rang
         self.ends: Counter[bool] = Counter()
@@ -139,7 +139,7 @@ async def measure_new(directory: Path) -> dict[str, Any]:
         await cluster.ready()
         async with AsyncExitStack() as stack:
             profile = replace(profile_of(cluster, "node-1"), endpoints=tuple(cluster.endpoints.values()))
-            client = await stack.enter_async_context(Client(profile))
+            client = await stack.enter_async_context(InternalClient(profile))
             load = Load(cluster, stack.enter_context(ExitStack()), SIGNING_IN)
             callers = Callers(client)
             await callers.prepare()
@@ -167,7 +167,7 @@ async def _start(niceness: int, *module: str, **streams: Any) -> Process:
     return process
 
 
-async def _connector(cluster: ClusterUnderTest, client: Client, port: int) -> Process:
+async def _connector(cluster: ClusterUnderTest, client: InternalClient, port: int) -> Process:
     """Start a connector, and wait until it calls."""
     own = cluster.directory / "voice"
     with stage_client_files(own, "voice") as made:

@@ -25,7 +25,7 @@ from bench.ports import LOOPBACK, free_ports
 from bench.stored_site import A_SECOND, BACKUPS, FIRST, SUMMARY
 from bench.stream import profile_of
 from cluster.node.directory import DATA_FILE
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 
 SAMPLE_S: Final = 0.2
 STEP_S_PER_USER: Final = 0.002  # a step that takes longer hangs
@@ -64,7 +64,7 @@ class Site:
         cluster.start()
         try:
             await cluster.ready(timeout_s=None, poll_s=SAMPLE_S / 4)
-            async with Client(profile_of(cluster, FIRST)) as client:
+            async with InternalClient(profile_of(cluster, FIRST)) as client:
                 await _sign_in(client, LoadUser(0, summary["first_user_counter"] + COUNTER_JUMP))
             self.save("restore_s", time.monotonic() - began)
         finally:
@@ -170,7 +170,7 @@ class Site:
         began = time.monotonic()
         cluster.start(name)
         await cluster.ready(name, timeout_s=None, poll_s=SAMPLE_S / 2)
-        async with Client(profile_of(cluster, name)) as client:
+        async with InternalClient(profile_of(cluster, name)) as client:
             with self._idle.one() as user:
                 await _sign_in(client, user)
         return time.monotonic() - began
@@ -185,7 +185,9 @@ class Site:
     async def _signing_in(self, cluster: ClusterUnderTest, figure: str) -> AsyncIterator[SignIns]:
         """The client has its default settings and knows all nodes, including one that is about to join."""
         load = SignIns()
-        async with Client(replace(profile_of(cluster, FIRST), endpoints=tuple(cluster.endpoints.values()))) as client:
+        async with InternalClient(
+            replace(profile_of(cluster, FIRST), endpoints=tuple(cluster.endpoints.values()))
+        ) as client:
 
             async def sign_in(_: int) -> None:
                 with self._idle.one() as user:
@@ -244,14 +246,14 @@ STEPS: Final[dict[str, Callable[[Site], Awaitable[None]]]] = {
 }
 
 
-async def _sign_in(client: Client, user: LoadUser) -> None:
+async def _sign_in(client: InternalClient, user: LoadUser) -> None:
     answer = await client.verify(user.user_id, user.next_code(), application="VPN", address="198.18.100.100")
     assert answer.accepted, f"a right code was rejected: {answer.reason}"
 
 
 async def _until_all_vote(cluster: ClusterUnderTest) -> None:
     for name in cluster.endpoints:
-        async with Client(profile_of(cluster, name)) as client:
+        async with InternalClient(profile_of(cluster, name)) as client:
             while not (await client.get_status()).node.voter:  # noqa: ASYNC110 - another process
                 await asyncio.sleep(SAMPLE_S)
 

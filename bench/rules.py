@@ -13,7 +13,7 @@ from bench.load import closed_loop
 from bench.population import IdleUsers
 from bench.sign_ins import USERS, signing_in
 from bench.stream import profile_of
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 
 RULES = 200
 PAIRS = 7
@@ -38,7 +38,7 @@ async def measure(cluster: ClusterUnderTest) -> dict[str, float]:
     times: dict[bytes, list[float]] = {b"": [], rule_file(): []}
     async with AsyncExitStack() as stack:
         channels = [await stack.enter_async_context(cluster.channel(name)) for name in cluster.endpoints]
-        operator = await stack.enter_async_context(Client(profile_of(cluster, await cluster.leader())))
+        operator = await stack.enter_async_context(InternalClient(profile_of(cluster, await cluster.leader())))
         sign_in, revision = signing_in(IdleUsers(USERS), channels), 0
         await closed_loop(IN_FLIGHT, PERIOD_S, sign_in, cluster.pids())  # the nodes agree on their command version
         for pair in range(PAIRS):

@@ -26,7 +26,7 @@ from connectors.directory.cluster import apply
 from connectors.directory.plan import Action, Change
 from connectors.directory.users import UserDetails
 from connectors.lease import run_under_lease
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 from watchword.profile import load_profile
 from watchword.v1.people_pb2 import METHOD_PHONE_CALL, HeldLease
 
@@ -61,7 +61,7 @@ async def add(profile: Path, first: int, count: int) -> None:
 
     async def progress(_done: int) -> None: ...
 
-    async with Client(load_profile(profile)) as client:
+    async with InternalClient(load_profile(profile)) as client:
 
         async def work(lease: HeldLease) -> None:
             problems = await apply(client, lease, changes, progress)
@@ -109,7 +109,7 @@ async def measure_new(
         await cluster.ready()
         async with AsyncExitStack() as stack:
             profile = replace(profile_of(cluster, "node-1"), endpoints=tuple(cluster.endpoints.values()))
-            clients = [await stack.enter_async_context(Client(profile)) for _ in range(CLIENTS)]
+            clients = [await stack.enter_async_context(InternalClient(profile)) for _ in range(CLIENTS)]
             front_ends = FrontEnds(clients, SIGNING_IN)
             await run(arrivals(A_SECOND, 2.0, 0), front_ends.sign_in)
             rounds = [await _pair(command(cluster, number), front_ends, number) for number in range(PAIRS)]

@@ -5,22 +5,23 @@ from pathlib import Path
 
 from cryptography import x509
 
-from watchword.client import TIMEOUT_S, Client
+from watchword.client import TIMEOUT_S
 from watchword.credentials import Credentials, load_credentials
+from watchword.internal_client import InternalClient
 from watchword.lookups import host_of, lookups
 from watchword.pem_files import pem_of
 from watchword.profile import Profile, load_profile
 from watchword.reloading import on_reload, warn_before_expiry
 
 
-def cluster_client(profile_file: Path, *, timeout_s: float = TIMEOUT_S, prefer_leader: bool = False) -> Client:
+def cluster_client(profile_file: Path, *, timeout_s: float = TIMEOUT_S, prefer_leader: bool = False) -> InternalClient:
     """Create a server's client of the cluster. Raises ProfileError or CredentialsError."""
 
     def read() -> tuple[Profile, Credentials]:
         profile = load_profile(profile_file)
         return profile, load_credentials(profile, datetime.now(UTC))
 
-    def use(client: Client, loaded: tuple[Profile, Credentials]) -> None:
+    def use(client: InternalClient, loaded: tuple[Profile, Credentials]) -> None:
         profile, credentials = loaded
         client.use_endpoints(profile.endpoints)
         for endpoint in profile.endpoints:
@@ -31,7 +32,7 @@ def cluster_client(profile_file: Path, *, timeout_s: float = TIMEOUT_S, prefer_l
 
     lookups.load(profile_file.parent)  # what the agent knows
     profile, credentials = loaded = read()
-    client = Client(profile, timeout_s=timeout_s, credentials=credentials, prefer_leader=prefer_leader)
+    client = InternalClient(profile, timeout_s=timeout_s, credentials=credentials, prefer_leader=prefer_leader)
     use(client, loaded)
     on_reload(client, "profile", read, use)
     return client

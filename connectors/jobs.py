@@ -29,7 +29,7 @@ Work = Callable[[errands.Errand, Report], Awaitable[None]]
 
 
 class Jobs(Leases, Protocol):
-    """The methods of `watchword.client.Client` that are used here."""
+    """The methods of `InternalClient` that are used here."""
 
     def attend(self, lease: HeldLease) -> AsyncGenerator[errands.Errand, None]: ...
 

@@ -25,8 +25,9 @@ from tools.agent import run_agent
 from tools.cluster.services_view import is_pending, problems_of
 from tools.nodes.development_layout import LOOPBACK
 from tools.output import Output, shown_path
-from watchword.client import TIMEOUT_S_MAX, Client
+from watchword.client import TIMEOUT_S_MAX
 from watchword.errors import WatchwordError
+from watchword.internal_client import InternalClient
 from watchword.profile import load_profile
 
 MACHINE: Final = "development"
@@ -35,7 +36,7 @@ LOOPBACK_V6: Final = "::1"  # for programs that resolve `localhost` to IPv6 only
 RETRY_S: Final = 0.3
 
 # Adds to the site with an operator's client, before the agent starts. Returns further options for agent.toml.
-Preparation = Callable[[Client], Awaitable[dict[str, Any]]]
+Preparation = Callable[[InternalClient], Awaitable[dict[str, Any]]]
 
 
 @dataclass(slots=True)
@@ -77,7 +78,7 @@ class DevelopmentAgent(DevelopmentProgram):
 
         operator = load_profile(self.place.profile)
         options: dict[str, Any] = {}
-        async with Client(operator, timeout_s=TIMEOUT_S_MAX) as client:  # all programs start at once
+        async with InternalClient(operator, timeout_s=TIMEOUT_S_MAX) as client:  # all programs start at once
             await wait_until_serving(client)
             if not await self._is_enrolled():
                 shutil.rmtree(profile_path(self.directory).parent, ignore_errors=True)
@@ -92,7 +93,7 @@ class DevelopmentAgent(DevelopmentProgram):
         from agent.directory import profile_path
 
         try:
-            async with Client(load_profile(profile_path(self.directory))) as client:
+            async with InternalClient(load_profile(profile_path(self.directory))) as client:
                 await client.follow_site()
         except WatchwordError:
             return False
@@ -122,7 +123,7 @@ class DevelopmentAgent(DevelopmentProgram):
         return self.has_taken_site or self.has_ended()
 
     async def _has_taken_site(self) -> bool:
-        async with Client(load_profile(self.place.profile), timeout_s=2.0) as client:
+        async with InternalClient(load_profile(self.place.profile), timeout_s=2.0) as client:
             found = await client.list_machines()
         if any(each.name == MACHINE and is_pending(each, found) for each in found.machines):
             return False

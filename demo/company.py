@@ -40,8 +40,8 @@ from demo.web import APPS_FILE
 from frontends.site import reading, texts
 from frontends.site.machine_options import MachineOptions
 from tools.output import shown_path
-from watchword.client import Client
 from watchword.errors import FailedPrecondition, WatchwordError
+from watchword.internal_client import InternalClient
 from watchword.profile import load_profile
 
 BACKUPS: Final = "backups"
@@ -79,7 +79,7 @@ class DevelopmentCompany(DevelopmentProgram):
     def title(self) -> str:
         return "the simulated directory"
 
-    async def prepare(self, client: Client) -> dict[str, Any]:
+    async def prepare(self, client: InternalClient) -> dict[str, Any]:
         """Complete the site. Returns further options for the agent."""
         present = await client.get_site()
         tables = self.add_missing_tables(reading.parse_site_file(present.file), self._load_recipient)
@@ -142,7 +142,7 @@ class DevelopmentCompany(DevelopmentProgram):
 
     async def _run_drills(self) -> None:
         """Do what watchword-drill.timer does on an installed machine, until canceled."""
-        async with Client(load_profile(self.place.profile)) as client:
+        async with InternalClient(load_profile(self.place.profile)) as client:
             while True:
                 await asyncio.sleep(LOOK_S)
                 with suppress(WatchwordError):  # the demo may have killed the nodes
@@ -150,7 +150,7 @@ class DevelopmentCompany(DevelopmentProgram):
                         await self._drill()
                         await asyncio.sleep(DRILL_PAUSE_S)
 
-    async def _is_drill_due(self, client: Client) -> bool:
+    async def _is_drill_due(self, client: InternalClient) -> bool:
         created_ms = (await asyncio.to_thread((self.place.path / CA_FILE).stat)).st_mtime * 1000
         if ((await client.list_machines()).last_drill.at_ms or created_ms) + DRILL_EVERY_MS > system_wall_ms():
             return False
@@ -173,7 +173,7 @@ class DevelopmentCompany(DevelopmentProgram):
     async def _has_settled(self) -> bool:
         """Whether the users are there, and `status` no longer warns that a node is alone in the backup folder."""
         with suppress(WatchwordError):
-            async with Client(load_profile(self.place.profile), timeout_s=2.0) as client:
+            async with InternalClient(load_profile(self.place.profile), timeout_s=2.0) as client:
                 if not await site.has_synchronized(client):
                     return False
                 answers = (await client.get_statuses()).values()

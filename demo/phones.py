@@ -16,7 +16,7 @@ from demo.calls import has_calls
 from demo.files import DevelopmentDirectory
 from demo.program import DevelopmentProgram
 from demo.telephones.behavior import BEHAVIORS, PREFIX, USERS, YES
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 from watchword.v1.phones_pb2 import Country
 
 if TYPE_CHECKING:
@@ -43,7 +43,7 @@ class DevelopmentPhones(DevelopmentProgram):
         directory.mkdir(mode=0o700, exist_ok=True)
         return cls(directory, place=place, app=app)
 
-    async def prepare(self, client: Client) -> dict[str, Any]:
+    async def prepare(self, client: InternalClient) -> dict[str, Any]:
         """Complete the site, and allow the country of the simulated numbers."""
         from demo.site import SMPP_SECRET, add_missing
 

@@ -33,7 +33,8 @@ from demo.telephones.handset import Handset
 from demo.telephones.message_center import MessageCenter
 from demo.telephones.telephone import Telephones
 from tools.nodes.development_layout import LOOPBACK
-from watchword.client import TIMEOUT_S_MAX, Client
+from watchword.client import TIMEOUT_S_MAX
+from watchword.internal_client import InternalClient
 from watchword.profile import load_profile
 
 if TYPE_CHECKING:
@@ -61,8 +62,8 @@ async def run(
     center = place.layout.sms_center
     profile = load_profile(place.profile)
     async with (
-        Client(profile, timeout_s=TIMEOUT_S_MAX) as client,  # all programs start at once
-        Client(profile) as page_client,
+        InternalClient(profile, timeout_s=TIMEOUT_S_MAX) as client,  # all programs start at once
+        InternalClient(profile) as page_client,
         Telephones.open(trunk.host, trunk.port, on_call=on_call) as telephones,
         MessageCenter.open(center.host, on_text, center.port),
     ):
@@ -85,7 +86,7 @@ async def run(
     raise AssertionError("it runs until it is canceled")
 
 
-async def _serve_demo(demo: "Demo | None", client: Client, handset: Handset) -> None:
+async def _serve_demo(demo: "Demo | None", client: InternalClient, handset: Handset) -> None:
     """Run until canceled, with or without a demo."""
     if demo is not None:
         from demo.tour.server import serve
@@ -94,7 +95,9 @@ async def _serve_demo(demo: "Demo | None", client: Client, handset: Handset) -> 
     await asyncio.Event().wait()
 
 
-async def _tell_when_ready(client: Client, names: set[str], apps: asyncio.Event, ready: Callable[[], None]) -> None:
+async def _tell_when_ready(
+    client: InternalClient, names: set[str], apps: asyncio.Event, ready: Callable[[], None]
+) -> None:
     """Call `ready` once the leases in `names` are held and the apps are ready."""
     while True:
         held = {lease.name for lease in (await client.get_phones()).leases if lease.held}
@@ -106,7 +109,11 @@ async def _tell_when_ready(client: Client, names: set[str], apps: asyncio.Event,
 
 
 async def _run_apps(
-    operator: Client, place: DevelopmentDirectory, app: str, ready: Callable[[], None], tell: Callable[[str], None]
+    operator: InternalClient,
+    place: DevelopmentDirectory,
+    app: str,
+    ready: Callable[[], None],
+    tell: Callable[[str], None],
 ) -> None:
     """Simulate users of the Watchword app, if it is served."""
     while app and not is_listening(LOOPBACK, place.layout.app_port):  # noqa: ASYNC110 - another process listens

@@ -4,13 +4,15 @@ from collections.abc import Callable, Mapping
 
 from frontends.site import reading, services, texts
 from tools.site import changes
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 from watchword.v1.site_pb2 import GetSiteResponse
 
 SMPP_SECRET = "development-sms"  # noqa: S105 - the name of a secret
 
 
-async def add_missing(client: Client, wanted: reading.Tables, secrets: Mapping[str, Callable[[], bytes]]) -> None:
+async def add_missing(
+    client: InternalClient, wanted: reading.Tables, secrets: Mapping[str, Callable[[], bytes]]
+) -> None:
     """Store a revision with the tables and applications that are missing, if there are any. Raises WatchwordError.
 
     `secrets` gives the first value of a secret, in case that revision needs it.
@@ -29,7 +31,9 @@ async def add_missing(client: Client, wanted: reading.Tables, secrets: Mapping[s
     await store(client, site, text, secrets)
 
 
-async def store(client: Client, site: GetSiteResponse, text: str, secrets: Mapping[str, Callable[[], bytes]]) -> None:
+async def store(
+    client: InternalClient, site: GetSiteResponse, text: str, secrets: Mapping[str, Callable[[], bytes]]
+) -> None:
     """Store the text as the next revision, if it differs. `secrets` is as for `add_missing`. Raises WatchwordError."""
     text = _with_plain_simulator(text)
     if text == site.file.decode(errors="replace"):

@@ -52,8 +52,8 @@ from tools.nodes.errors import print_node_error
 from tools.nodes.node_process import load_node, serve
 from tools.output import Output, program, shown_path
 from tools.session import PROFILE_DEFAULT
-from watchword.client import Client
 from watchword.errors import WatchwordError
+from watchword.internal_client import InternalClient
 from watchword.profile import load_profile
 
 if TYPE_CHECKING:
@@ -375,7 +375,7 @@ class DevelopmentCluster:
     async def _is_ready(self) -> bool:
         """Whether all nodes that run serve clients."""
         endpoints = {str(self._configurations[name].client) for name in self._running}
-        async with Client(load_profile(self._place.profile), timeout_s=2.0) as client:
+        async with InternalClient(load_profile(self._place.profile), timeout_s=2.0) as client:
             statuses = await client.get_statuses()
         return bool(endpoints) and all(
             not isinstance(answer := statuses.get(endpoint), WatchwordError | None) and answer.node.serving

@@ -12,7 +12,7 @@ from typing import Final
 import pyotp
 
 from watchword.access import AccessContext
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 from watchword.token_calls import StoredToken
 from watchword.v1 import administration_pb2 as administration
 from watchword.v1.people_pb2 import METHOD_OATH_TOKEN, PRESENCE_NEW, Person, PersonChange
@@ -40,7 +40,7 @@ def mail_of(name: str) -> str:
     return "" if name == WITHOUT_MAIL else f"{name}@example.org"
 
 
-async def prepare_users(client: Client, application: str) -> dict[str, str]:
+async def prepare_users(client: InternalClient, application: str) -> dict[str, str]:
     """Add the users, with their sign-ins at `application`, and return their authenticator secrets.
 
     `client` needs the operator and frontend roles.
@@ -72,7 +72,7 @@ async def prepare_users(client: Client, application: str) -> dict[str, str]:
     return {name: app.secret for name, app in apps.items()}
 
 
-async def make_trouble(client: Client, application: str, name: str, app: pyotp.TOTP, token: object) -> None:
+async def make_trouble(client: InternalClient, application: str, name: str, app: pyotp.TOTP, token: object) -> None:
     """Cause a user's sign-in problem. `lena` stands for a wrong password, which the cluster never sees."""
     now_s = int(time.time())
 

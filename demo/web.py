@@ -49,8 +49,8 @@ from frontends.site import reading, services
 from tools.nodes.development_layout import LOOPBACK, SIMULATORS
 from tools.output import shown_path
 from tools.site import changes
-from watchword.client import Client
 from watchword.errors import FailedPrecondition, InvalidArgument, NotFound
+from watchword.internal_client import InternalClient
 from watchword.profile import load_profile
 from watchword.v1.settings_pb2 import Settings
 
@@ -120,7 +120,7 @@ class DevelopmentWeb:
         except httpx.HTTPError:
             return False
 
-    async def prepare(self, client: Client) -> dict[str, Any]:
+    async def prepare(self, client: InternalClient) -> dict[str, Any]:
         """Complete the site and the settings, and add the demo users. Returns further options for the agent."""
         issued = cache(self._issue_certificate)
         first_values: dict[str, Callable[[], bytes]] = {
@@ -133,7 +133,7 @@ class DevelopmentWeb:
         first_values |= {name: file.read_bytes for name, file in earlier.items() if file.exists()}
         wanted = self._tables()
         await add_missing(client, wanted, first_values)
-        async with Client(load_profile(profile_path(self.place.path / agent.DIRECTORY))) as machine:
+        async with InternalClient(load_profile(profile_path(self.place.path / agent.DIRECTORY))) as machine:
             delivery = await machine.deliver_site()
         secrets = {each.name: each.value for each in delivery.secrets}
         if CERTIFICATE in secrets and self._needs_renewal(secrets[CERTIFICATE]):
@@ -226,7 +226,7 @@ class DevelopmentWeb:
             return False
         return is_ours and is_due(chain, datetime.now(UTC)) and (self.place.path / ROOT_KEY_FILE).exists()
 
-    async def _complete_settings(self, client: Client) -> None:
+    async def _complete_settings(self, client: InternalClient) -> None:
         settings = await client.get_settings()
         wanted = Settings()
         if not settings.passkey_domain:

@@ -103,11 +103,11 @@ async def check_role(profile: "Profile", *, looks_up: bool, exempts: bool) -> No
 
     from frontends.errors import ConfigurationError
     from frontends.sign_in.cluster import WatchwordCluster
-    from watchword.client import Client
     from watchword.errors import NotAllowed, Unavailable
+    from watchword.internal_client import InternalClient
 
     nobody = secrets.token_hex(16)
-    async with Client(profile, timeout_s=CHECK_S) as client, client.stream() as verifier:
+    async with InternalClient(profile, timeout_s=CHECK_S) as client, client.stream() as verifier:
         try:
             with suppress(Unavailable):
                 if looks_up:

@@ -21,7 +21,7 @@ from watchword.profile import Profile, load_profile, profile_file
 
 if TYPE_CHECKING:
     from agent.machine.host import Host
-    from watchword.client import Client
+    from watchword.internal_client import InternalClient
 
 PROFILE_VARIABLE = "WATCHWORD_PROFILE"
 PROFILE_DEFAULT = Path(".watchword/client.toml")
@@ -187,13 +187,16 @@ class Session:
         """The arguments for another process of this program, with the profile that this command was given."""
         return [*words, *(("--profile", str(self._profile)) if self._profile else ())]
 
-    def client(self, *, endpoint: str | None = None, timeout_s: float | None = None) -> "Client":
+    def client(self, *, endpoint: str | None = None, timeout_s: float | None = None) -> "InternalClient":
         from tools.retrying import Retrying
-        from watchword.client import TIMEOUT_S, Client
+        from watchword.client import TIMEOUT_S
+        from watchword.internal_client import InternalClient
 
         profile = self.profile() if endpoint is None else self.profile().at(endpoint)
         timeout_s = TIMEOUT_S if timeout_s is None else timeout_s
-        return Client(profile, timeout_s=timeout_s, sleep=Retrying(timeout_s, is_shown=not self.output.as_json).sleep)
+        return InternalClient(
+            profile, timeout_s=timeout_s, sleep=Retrying(timeout_s, is_shown=not self.output.as_json).sleep
+        )
 
 
 def _needs_repair(host: "Host") -> bool:

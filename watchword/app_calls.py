@@ -13,7 +13,7 @@ WAIT_S = 60.0
 
 
 class AppCalls(Calls):
-    """A part of `watchword.client.Client`, for a certificate with the role `relay`. See `app.proto`.
+    """A part of `InternalClient`, for a certificate with the role `relay`. See `app.proto`.
 
     Calls with a `visit` raise `FailedPrecondition` with the reason VISIT_OVER if the device has to open a new one.
     """

@@ -2,11 +2,11 @@
 
 from collections.abc import Mapping, Sequence
 
-from watchword.site_calls import SiteCalls
+from watchword.parts import PartCalls
 from watchword.v1 import authority_pb2 as authority
 
 
-class AuthorityCalls(SiteCalls):
+class AuthorityCalls(PartCalls):
     """A part of `watchword.client.Client`."""
 
     async def get_authority(self, *, with_holders: bool = False) -> authority.GetAuthorityResponse:

@@ -1,4 +1,4 @@
-"""The client's calls for the recovery from a break-in. They are internal: only `watchword break-in` uses them."""
+"""The client's calls for the recovery from a break-in. Only `watchword break-in` uses them."""
 
 from collections.abc import Sequence
 
@@ -8,10 +8,10 @@ from watchword.verification import text
 
 
 class BreakInCalls(Calls):
-    """A part of `watchword.client.Client`."""
+    """A part of `InternalClient`."""
 
     async def get_break_in(self) -> messages.GetBreakInResponse:
-        """Internal: return the remaining recovery work. This reads all pages of the list."""
+        """Return the remaining recovery work. This reads all pages of the list."""
         request = messages.GetBreakInRequest()
         response = messages.GetBreakInResponse()
         while True:
@@ -30,7 +30,7 @@ class BreakInCalls(Calls):
         version: str = "",
         items: Sequence[messages.BreakInItem] = (),
     ) -> None:
-        """Internal: ChangeBreakInRequest describes the arguments."""
+        """ChangeBreakInRequest describes the arguments."""
         request = messages.ChangeBreakInRequest(
             request_id=self._request_id(None), step=step, began_ms=began_ms, kind=kind, version=version, items=items
         )
@@ -39,7 +39,7 @@ class BreakInCalls(Calls):
     async def replace_exposed(
         self, also: Sequence[str], *, owners: Sequence[bytes] = (), group: str = "", after: bytes = b""
     ) -> messages.ReplaceExposedResponse:
-        """Internal: replace the secrets of `owners`. Without any, return a page of the plan."""
+        """Replace the secrets of `owners`. Without any, return a page of the plan."""
         request = messages.ReplaceExposedRequest(
             request_id=self._request_id(None), also=also, owners=owners, group=text("group", group), after=after
         )

@@ -27,10 +27,8 @@ from watchword import errors
 from watchword.access import AccessContext, Requirement
 from watchword.account_calls import AccountCalls
 from watchword.api_key_calls import ApiKeyCalls
-from watchword.app_calls import AppCalls
 from watchword.authority_calls import AuthorityCalls
 from watchword.backup_calls import BackupCalls
-from watchword.break_in_calls import BreakInCalls
 from watchword.browser_calls import BrowserCalls
 from watchword.calls import TIMEOUT_S_MAX, Stubs
 from watchword.challenge import Challenge
@@ -42,7 +40,6 @@ from watchword.connections import Connections
 from watchword.console_calls import ConsoleCalls
 from watchword.continuation_calls import ContinuationCalls
 from watchword.credentials import CredentialFiles, Credentials, load_credentials
-from watchword.errand_calls import ErrandCalls
 from watchword.event_calls import EventCalls
 from watchword.failover import Attempt, Failover, FailoverPolicy, RetryBudget
 from watchword.first_factor_calls import FirstFactorCalls
@@ -57,16 +54,14 @@ from watchword.ms_chap_calls import MsChapCalls
 from watchword.nearness import Nearness
 from watchword.people_calls import PeopleCalls
 from watchword.phone_calls import PhoneCalls
-from watchword.problem_calls import ProblemCalls
 from watchword.profile import ENDPOINTS_MAX, Profile
 from watchword.rule_calls import RuleCalls
-from watchword.self_service_calls import SelfServiceCalls
 from watchword.shared_name import SharedName
-from watchword.site_calls import SiteCalls
 from watchword.token_calls import TokenCalls
 from watchword.transport.interface import CATCH_UP_S
 from watchword.v1 import administration_pb2 as administration
 from watchword.v1 import authentication_pb2, challenges_pb2
+from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import cluster_pb2 as cluster
 from watchword.verification import Verification, name_of, text, verification_of, verify_request
 
@@ -149,14 +144,8 @@ class Client(
     GroupCalls,
     TokenCalls,
     ChallengeCalls,
-    ErrandCalls,
     PhoneCalls,
-    SelfServiceCalls,
-    AppCalls,
     ConsoleCalls,
-    SiteCalls,
-    ProblemCalls,
-    BreakInCalls,
     RuleCalls,
     BrowserCalls,
     FirstFactorCalls,
@@ -298,6 +287,11 @@ class Client(
         )
         response = await self._call(lambda stubs: stubs.authentication.Verify, request)
         return verification_of(response)
+
+    async def begin_passkey(self) -> str:
+        """Return the browser's options, as JSON. Pass its response to `verify` within 5 minutes."""
+        request = authentication.BeginPasskeyRequest()
+        return (await self._call(lambda stubs: stubs.authentication.BeginPasskey, request)).options
 
     def stream(self, *, in_flight_max: int = IN_FLIGHT_MAX) -> CoalescingVerifier:
         """A verifier for many simultaneous sign-ins, which share a stream and its messages.

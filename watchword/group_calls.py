@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Mapping
 
 from watchword.calls import Calls
-from watchword.site_calls import PART_BYTES
+from watchword.parts import PART_BYTES
 from watchword.v1 import groups_pb2 as groups
 from watchword.v1.people_pb2 import HeldLease
 from watchword.verification import text

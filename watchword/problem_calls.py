@@ -14,7 +14,7 @@ from watchword.verification import text
 
 
 class ProblemCalls(Calls):
-    """A part of `watchword.client.Client`."""
+    """A part of `InternalClient`."""
 
     async def get_statuses(self) -> problems.Answers:
         raise NotImplementedError

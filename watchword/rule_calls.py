@@ -12,7 +12,7 @@ from watchword.access import AccessContext, Requirement
 from watchword.calls import Calls
 from watchword.challenge import method_names
 from watchword.names import is_visible
-from watchword.site_calls import CONTENT_BYTES_MAX, PART_BYTES
+from watchword.parts import CONTENT_BYTES_MAX, PART_BYTES
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import challenges_pb2 as challenges
 from watchword.v1 import rules_pb2 as rules

@@ -8,14 +8,13 @@ from watchword.calls import PINS_S_MAX, Calls
 from watchword.challenge import Challenge, challenge_of
 from watchword.challenge_calls import method_of
 from watchword.v1 import app_pb2 as app
-from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import browsers_pb2
 from watchword.v1 import self_service_pb2 as portal
 from watchword.verification import describe_client, text
 
 
 class SelfServiceCalls(Calls):
-    """A part of `watchword.client.Client`, for a certificate with the role `portal`.
+    """A part of `InternalClient`, for a certificate with the role `portal`.
 
     opened = await client.open_session("alice", passcode="123456")
     if opened.decision == DECISION_ACCEPT:
@@ -124,11 +123,6 @@ class SelfServiceCalls(Calls):
         )
         describe_client(request.client, application, address, access)
         return challenge_of(await self._call(lambda stubs: stubs.self_service.BeginByLink, request))
-
-    async def begin_passkey(self) -> str:
-        """Return the browser's options, as JSON. Pass its response to `open_session` or `verify` within 5 minutes."""
-        request = authentication.BeginPasskeyRequest()
-        return (await self._call(lambda stubs: stubs.authentication.BeginPasskey, request)).options
 
     async def begin_password(
         self,

@@ -8,19 +8,18 @@ from typing import Final
 import grpc.aio
 
 from watchword import errors
-from watchword.calls import Calls, Stubs
+from watchword.calls import Stubs
 from watchword.incarnation import checked_error
+from watchword.parts import PartCalls, parts_of
 from watchword.v1 import site_pb2 as site
 from watchword.v1.rules_pb2 import PutRulesPartRequest
 from watchword.verification import text
 
-PART_BYTES: Final = 48 * 1024
-CONTENT_BYTES_MAX: Final = 1 << 20
 FOLLOW_S: Final = 1.5
 
 
-class SiteCalls(Calls):
-    """A part of `watchword.client.Client`. The cluster doesn't validate a site file; `watchword site apply` does."""
+class SiteCalls(PartCalls):
+    """A part of `InternalClient`. The cluster doesn't validate a site file; `watchword site apply` does."""
 
     async def get_site(self, revision: int = 0) -> site.GetSiteResponse:
         """The site file in this revision, by default the present one."""
@@ -73,7 +72,7 @@ class SiteCalls(Calls):
         """Change the organization's look, with a new logo if one is given. Returns the new revision."""
         request = site.ChangeBrandingRequest(request_id=self._request_id(request_id))
         request.MergeFrom(branding)
-        for part in _parts_of(logo):
+        for part in parts_of(logo):
             upload = PutRulesPartRequest(request_id=self._request_id(None), data=part)  # a console may send these
             await self._call(lambda stubs: stubs.rules.PutRulesPart, upload)
             request.logo.append(sha256(part).digest())
@@ -112,13 +111,6 @@ class SiteCalls(Calls):
         request = site.SetSecretRequest(name=text("name", name), value=await self._upload(value), replaces=replaces)
         request.request_id = self._request_id(None)
         await self._call(lambda stubs: stubs.site.SetSecret, request)
-
-    async def _upload(self, content: bytes) -> list[bytes]:
-        parts = _parts_of(content)
-        for part in parts:
-            request = site.PutPartRequest(request_id=self._request_id(None), data=part)
-            await self._call(lambda stubs: stubs.site.PutPart, request)
-        return [sha256(part).digest() for part in parts]
 
     async def remove_secret(self, name: str) -> None:
         request = site.RemoveSecretRequest(request_id=self._request_id(None), name=text("name", name))
@@ -230,9 +222,3 @@ class SiteCalls(Calls):
     async def report_machine(self, report: site.MachineReport) -> None:
         request = site.ReportMachineRequest(request_id=self._request_id(None), report=report)
         await self._call(lambda stubs: stubs.site.ReportMachine, request)
-
-
-def _parts_of(content: bytes) -> list[bytes]:
-    if len(content) > CONTENT_BYTES_MAX:
-        raise errors.InvalidArgument(f"the content has {len(content):,} bytes, and the limit is 1 MiB")
-    return [content[start : start + PART_BYTES] for start in range(0, len(content), PART_BYTES)]

@@ -4,8 +4,8 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 from unicodedata import normalize
 
-from watchword.console_calls import ConsoleCalls
 from watchword.names import stored_name
+from watchword.staff_calls import StaffCalls
 from watchword.v1 import console_pb2 as console
 
 EXAMINED_MAX: Final = 200
@@ -31,7 +31,7 @@ def is_called(text: str, user_id: str, display_name: str, mail: str) -> bool:
     return _fold_text(text) in map(_fold_text, (display_name, mail, user_id.partition("@")[0]))
 
 
-async def user_meant(client: ConsoleCalls, text: str) -> Meant:
+async def user_meant(client: StaffCalls, text: str) -> Meant:
     """Resolve a user name, or else a whole display name or email address, or a user name without its domain.
 
     A part of a name never selects a user, since the answer would look like that for the user who was meant. Only the

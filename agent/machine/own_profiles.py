@@ -21,9 +21,9 @@ from cluster.node.key_ring import load_keks
 from datastore.errors import DatastoreError
 from datastore.files import RealFiles
 from datastore.private_files import replace_file
-from watchword.client import Client
 from watchword.credentials import Credentials
 from watchword.errors import CredentialsError, WatchwordError
+from watchword.internal_client import InternalClient
 from watchword.lookups import lookups
 from watchword.profile import Profile, load_profile
 
@@ -31,13 +31,15 @@ WAIT_S: Final = 30.0
 REPAIR_S: Final = 5.0
 
 
-def node_client(node: LoadedConfiguration, endpoints: Sequence[str] = (), timeout_s: float = WAIT_S) -> Client:
+def node_client(node: LoadedConfiguration, endpoints: Sequence[str] = (), timeout_s: float = WAIT_S) -> InternalClient:
     """A client with the node's certificate, by default for that node. Raises NodeError or DatastoreError."""
     with service.credentials():
         tls = load_tls_files(*node.tls_files, load_keks(node, RealFiles()))
     lookups.load(node.directory)
     profile = Profile(tuple(endpoints) or (str(node.client),), *node.tls_files)
-    return Client(profile, timeout_s=timeout_s, credentials=Credentials(tls.root_pem, tls.chain_pem, tls.key_pem))
+    return InternalClient(
+        profile, timeout_s=timeout_s, credentials=Credentials(tls.root_pem, tls.chain_pem, tls.key_pem)
+    )
 
 
 async def renew_if_expired(profile: Profile, config: Path) -> bool:

@@ -743,7 +743,7 @@ class ErrorKind(Enum):
     )
     PASSWORD_NEEDED = _precondition(
         "this session needs a second proof first",
-        "call ConfirmSession, or ask for the directory's password and call FinishPassword",
+        "confirm the session with a second factor, or with the directory's password",
         "session",
     )
     NOT_BY_ONESELF = _precondition(
@@ -816,7 +816,7 @@ class ErrorKind(Enum):
     )
     LIST_CHANGED = _precondition("the list has changed since it was shown", "review it again", "version")
     PASSWORD_NOT_BEGUN = _precondition(
-        "no password attempt was counted for this request", "call BeginPassword first", "begin_request_id"
+        "no password attempt was counted for this request", "begin the password attempt first", "begin_request_id"
     )
     NO_PASSKEY_DOMAIN = _precondition(
         "the cluster has no domain for passkeys", "an operator can set it (setting passkey_domain)", "passkey"
@@ -837,7 +837,7 @@ class ErrorKind(Enum):
         "app_address",
     )
     VISIT_OVER = _precondition(
-        "the device was removed or disabled, or has opened a newer visit", "call BeginVisit again", "visit"
+        "the device was removed or disabled, or has opened a newer visit", "begin a new visit", "visit"
     )
     ACTIVATIONS_MAX = _precondition(
         f"{app_records.ACTIVATIONS_MAX:,} activation codes were issued recently, the maximum",

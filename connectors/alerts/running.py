@@ -25,9 +25,9 @@ from connectors.certificates import cluster_client
 from connectors.lease import always_under_lease
 from connectors.outgoing import Failover
 from connectors.reporting import report_in_background
-from watchword.client import Client
 from watchword.errors import FailedPrecondition, Unavailable, WatchwordError
 from watchword.event_follower import EventFollower, EventPosition, find_start
+from watchword.internal_client import InternalClient
 from watchword.problems import NO_QUORUM, NODE_AWAY, UNKNOWN, id_of, line_of, needs_attention, severity_of
 from watchword.v1.events_pb2 import EventGap
 from watchword.v1.people_pb2 import HeldLease
@@ -61,7 +61,11 @@ class Alerter:
     """One machine's part in sending alerts."""
 
     def __init__(
-        self, client: Client, configuration: Configuration, log: FilteringBoundLogger, wall_ms: Callable[[], int]
+        self,
+        client: InternalClient,
+        configuration: Configuration,
+        log: FilteringBoundLogger,
+        wall_ms: Callable[[], int],
     ) -> None:
         self._client = client
         self._configuration = configuration

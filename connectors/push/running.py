@@ -12,7 +12,7 @@ from connectors.jobs import Report, serve_jobs
 from connectors.push.configuration import Configuration
 from connectors.push.keys import PushKey
 from connectors.push.messages import Fate, Messages
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 from watchword.v1.errands_pb2 import Errand
 from watchword.v1.people_pb2 import HeldLease
 from watchword.v1.phones_pb2 import Routes
@@ -36,7 +36,7 @@ class Waker:
 
     def __init__(
         self,
-        client: Client,
+        client: InternalClient,
         messages: Messages,
         log: FilteringBoundLogger,
         *,

@@ -23,8 +23,8 @@ from demo.directory.entries import (
 from demo.program import POLL_S
 from demo.users import PHONE_USERS, mail_of
 from frontends.site import reading
-from watchword.client import Client
 from watchword.errors import FailedPrecondition, NotFound
+from watchword.internal_client import InternalClient
 from watchword.v1.people_pb2 import PRESENCE_EXISTING, PRESENCE_NEW, HeldLease, Person, PersonChange
 
 SECRET: Final = "development-directory"  # noqa: S105 - the name of the service account's password
@@ -48,13 +48,13 @@ def table_for(server: Address, *, synchronized: bool) -> reading.Tables:
     }
 
 
-async def stored_table(client: Client) -> reading.Tables:
+async def stored_table(client: InternalClient) -> reading.Tables:
     """The site's present table `[directory]`. It is empty if there is none, or if it names another directory."""
     table: reading.Tables = reading.parse_site_file((await client.get_site()).file).get("directory", {})
     return table if table.get("bind_name") == SERVICE_ACCOUNT else {}
 
 
-async def has_synchronized(client: Client) -> bool:
+async def has_synchronized(client: InternalClient) -> bool:
     """Whether the directory connector's first run is over, or the site has no such connector."""
     if not (table := await stored_table(client)).get("items"):
         return True
@@ -63,7 +63,7 @@ async def has_synchronized(client: Client) -> bool:
     return bool(memory.ended_ms or memory.error)
 
 
-async def bind_unsynchronized(client: Client) -> None:
+async def bind_unsynchronized(client: InternalClient) -> None:
     """Bind the demo's users to their accounts if no connector does. A password counts only for a bound user."""
 
     async def bind(lease: HeldLease) -> None:
@@ -74,7 +74,7 @@ async def bind_unsynchronized(client: Client) -> None:
         await run_under_lease(client, OWN_LEASE, bind)
 
 
-async def add_new_employee(client: Client) -> None:
+async def add_new_employee(client: InternalClient) -> None:
     """Make sure that the cluster has the tour's user, who may have been deleted. Raises WatchwordError."""
     new = NEW_EMPLOYEE
     if not (await stored_table(client)).get("items"):
@@ -92,7 +92,7 @@ async def add_new_employee(client: Client) -> None:
             raise FailedPrecondition(f"the directory connector has not added {new.name}", advice=advice) from None
 
 
-async def _has_user(client: Client, name: str) -> bool:
+async def _has_user(client: InternalClient, name: str) -> bool:
     with suppress(NotFound):
         await client.get_user(name)
         return True

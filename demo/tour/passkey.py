@@ -22,8 +22,8 @@ from demo.telephones.passkey import Browser
 from demo.tour.application import NotSignedIn
 from demo.tour.authenticators import Authenticators
 from demo.web import DevelopmentWeb
-from watchword.client import Client
 from watchword.credentials import Credentials
+from watchword.internal_client import InternalClient
 from watchword.profile import load_profile
 from watchword.v1.self_service_pb2 import DEVICE_TYPE_PASSKEY
 
@@ -32,7 +32,7 @@ TIMEOUT_S: Final = 30.0
 
 
 class OperatorPasskey:
-    def __init__(self, web: DevelopmentWeb, client: Client, apps: Authenticators, tls: ssl.SSLContext) -> None:
+    def __init__(self, web: DevelopmentWeb, client: InternalClient, apps: Authenticators, tls: ssl.SSLContext) -> None:
         self._web = web
         self._client = client
         self._apps = apps
@@ -68,10 +68,10 @@ class OperatorPasskey:
             await portal.confirm_device(session, passkey=passkey.create(options), name="Simulated passkey")
             await portal.close_session(session)
 
-    def _portal(self) -> Client:
+    def _portal(self) -> InternalClient:
         profile = load_profile(self._web.place.profile)
         kept = load_kept(self._web.place.path / agent.DIRECTORY)
         for services, (key, chain) in kept.certificates.items() if kept else ():
             if "portal" in services.split("+"):
-                return Client(profile, credentials=Credentials(profile.ca_file.read_bytes(), chain, key))
+                return InternalClient(profile, credentials=Credentials(profile.ca_file.read_bytes(), chain, key))
         raise NotSignedIn("The portal is not running yet. Try again in a moment.")

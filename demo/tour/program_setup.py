@@ -13,8 +13,8 @@ from demo.files import DevelopmentDirectory
 from demo.site import add_missing
 from demo.tour.sample_program import USER
 from frontends.site.credentials import valid_credentials
-from watchword.client import Client
 from watchword.errors import AlreadyExists, NotFound
+from watchword.internal_client import InternalClient
 from watchword.profile import load_profile
 from watchword.v1.administration_pb2 import ROLE_PROGRAM, TOKEN_TYPE_HOTP
 
@@ -26,7 +26,7 @@ def profile_in(place: DevelopmentDirectory) -> Path:
     return place.path / KEY / PROFILE
 
 
-async def add_program(operator: Client, place: DevelopmentDirectory) -> None:
+async def add_program(operator: InternalClient, place: DevelopmentDirectory) -> None:
     """Add whatever is missing. Raises WatchwordError."""
     with suppress(AlreadyExists):
         await operator.add_user(USER)
@@ -46,7 +46,7 @@ async def add_program(operator: Client, place: DevelopmentDirectory) -> None:
         files.finish(added.certificate_chain, added.root_certificate, load_profile(place.profile).endpoints)
 
 
-async def new_token(operator: Client) -> pyotp.HOTP:
+async def new_token(operator: InternalClient) -> pyotp.HOTP:
     """Replace the user's token, so that no secret or counter has to outlast this process. Raises WatchwordError."""
     for old_token in await operator.list_tokens(USER):
         await operator.delete_token(old_token.token_id)

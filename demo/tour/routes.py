@@ -46,8 +46,8 @@ from frontends.site import reading
 from frontends.web.pages import TEMPLATES
 from tools.output import shown_path
 from tools.times import now_ms
-from watchword.client import Client
 from watchword.errors import NotFound, WatchwordError
+from watchword.internal_client import InternalClient
 from watchword.profile import load_profile
 from watchword.v1.administration_pb2 import USER_STATE_DISABLED, User
 from watchword.v1.authentication_pb2 import REASON_NOT_PERMITTED, REASON_RULE_DENIED
@@ -106,7 +106,7 @@ class Progress:
 class DemoPages:
     """The routes. `watch` must run beside them, so that no page waits for a node that is down."""
 
-    def __init__(self, demo: Demo, client: Client, handset: Handset) -> None:
+    def __init__(self, demo: Demo, client: InternalClient, handset: Handset) -> None:
         self._demo = demo
         self._client = client
         self._handset = handset

@@ -13,12 +13,12 @@ from demo.telephones.handset import Handset
 from demo.tour.application import SAMPLES
 from demo.tour.routes import Demo, DemoPages
 from frontends.web_server.running import Server
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 
 BODY_BYTES_MAX = 4096
 
 
-async def serve(demo: Demo, client: Client, handset: Handset) -> None:
+async def serve(demo: Demo, client: InternalClient, handset: Handset) -> None:
     """Run until canceled."""
     pages = DemoPages(demo, client, handset)
     address = urlsplit(demo.url)

@@ -15,7 +15,7 @@ from watchword.app_calls import AppCalls
 def app_service(options: AppOptions, site: WebSite, look: Look) -> WebService:
     """Build the app's routes."""
     cluster = site.cluster
-    assert isinstance(cluster, AppCalls), "watchword.client.Client has them"
+    assert isinstance(cluster, AppCalls), "InternalClient has them"
     app = AppPages(site, Visits(site.forms, AppPages.service, Step, STEP_S), cluster)
     parts = (Questions(app), Activation(app), Installed(app, look))
     routes = tuple(route for each in parts for route in each.routes())

@@ -20,7 +20,7 @@ from frontends.web.form_pages import FormPages, RefusedForm
 from frontends.web.forms import form_of, is_upload
 from frontends.web.languages import said
 from watchword import errors
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 from watchword.v1 import administration_pb2 as administration
 
 APPLICATION: Final = "console"
@@ -37,7 +37,7 @@ class Staff:
     """The signed-in staff member. Calls through `client` are made on this user's behalf."""
 
     visit: ConsoleVisit
-    client: Client
+    client: InternalClient
     clock: Clock
     refused: RefusedForm | None = None
 
@@ -73,7 +73,7 @@ class Console(FormPages[ConsoleVisit]):
     done = DONE
     wrong = WRONG
 
-    client: Client
+    client: InternalClient
     passwords: Passwords | None = None
 
     def refused(self, error: errors.WatchwordError, visit: ConsoleVisit) -> Response:

@@ -20,7 +20,7 @@ from frontends.web.forms import form_of
 from frontends.web.languages import said, translated
 from frontends.web.method_labels import METHODS
 from watchword import errors
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 from watchword.v1 import administration_pb2 as administration
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import console_pb2 as console
@@ -37,7 +37,7 @@ SEPARATORS: Final = re.compile(r"[\W_]+")
 PART_MIN: Final = 3  # characters
 PARTS_MAX: Final = 3
 
-Change = Callable[[Client, str, str, str], Awaitable[object]]
+Change = Callable[[InternalClient, str, str, str], Awaitable[object]]
 # The immediate actions: a call that takes (client, user, token, request ID), and the notice to show afterward.
 CHANGES: Final[dict[str, tuple[Change, str]]] = {
     "unlock": (lambda client, user, _, id_: client.unlock_user(user, request_id=id_), "unlocked"),
@@ -158,7 +158,7 @@ class UserPage:
         return self.console.back(staff.visit, notice)
 
 
-async def is_explained(client: Client, name: str) -> bool:
+async def is_explained(client: InternalClient, name: str) -> bool:
     """Whether the cluster can explain an unknown name: the account was deleted, or has another domain."""
     try:
         first = (await client.explain_person(name)).hindrances[0]
@@ -167,7 +167,7 @@ async def is_explained(client: Client, name: str) -> bool:
     return first.kind == console.HINDRANCE_KIND_DELETED or bool(first.detail)
 
 
-async def similar(client: Client, text: str) -> list[console.FoundPerson]:
+async def similar(client: InternalClient, text: str) -> list[console.FoundPerson]:
     """Suggest users for an unknown name, by searching for the text and then for its longest parts."""
     text = text.partition("@")[0] or text  # many have the same domain
     parts = sorted(filter(lambda part: len(part) >= PART_MIN, SEPARATORS.split(text)), key=len, reverse=True)

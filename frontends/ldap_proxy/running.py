@@ -19,7 +19,7 @@ from frontends.ldap_proxy.configuration import Application, Configuration
 from frontends.ldap_proxy.connection import Context, serve
 from frontends.sign_in.admission import FrontEndAdmission
 from frontends.sign_in.binds import BindDirectory, Binds
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 
 CONNECTIONS_MAX: Final = 4_000  # of all applications
 WARNING_PAUSE_S: Final = 10.0
@@ -45,7 +45,7 @@ async def run(
 @asynccontextmanager
 async def serve_in_background(
     configuration: Configuration,
-    cluster: Client,
+    cluster: InternalClient,
     log: FilteringBoundLogger,
     now_s: Callable[[], float] = time.time,
     admission: FrontEndAdmission | None = None,

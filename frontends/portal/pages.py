@@ -16,7 +16,7 @@ from frontends.web.form_pages import FormPages, shown_time
 from frontends.web.languages import said
 from frontends.web.passkeys import PasskeyDomain
 from watchword import errors
-from watchword.self_service_calls import SelfServiceCalls
+from watchword.internal_client import InternalClient
 from watchword.v1 import self_service_pb2 as self_service
 from watchword.v1.self_service_pb2 import Self
 
@@ -36,7 +36,7 @@ class Portal(FormPages[PortalVisit]):
     done = DONE
     wrong = WRONG
 
-    cluster: SelfServiceCalls
+    cluster: InternalClient
     passkey_domain: PasskeyDomain
     passwords: Passwords | None = None
     phones: bool = False

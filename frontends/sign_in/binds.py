@@ -41,7 +41,7 @@ from frontends.sign_in.sign_in import (
 )
 from watchword import errors
 from watchword.challenge_calls import SESSION_BYTES
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 from watchword.methods import TEXT
 
 OTHER_NAMES_MAX: Final = 64
@@ -116,7 +116,7 @@ class Binds:
 
     def __init__(
         self,
-        cluster: Client,
+        cluster: InternalClient,
         key: bytes,
         now_s: Callable[[], float],
         log: FilteringBoundLogger,

@@ -20,7 +20,7 @@ from frontends.sign_in.sign_in import (
 from frontends.sign_in.steps import Accept, Choose, Obstacle, Tell, VerifyFactor
 from watchword import browser_calls, errors
 from watchword.access import AccessContext, Requirement
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 from watchword.v1.browsers_pb2 import RequestSetupLinkResponse
 
 _ANY_TURN: Final = ProtocolTurn()
@@ -29,7 +29,7 @@ _ANY_TURN: Final = ProtocolTurn()
 class WebSignIns(SharedSignIns):
     """What the sign-ins of a web program share, and what it may ask about a user before one begins."""
 
-    cluster: Client
+    cluster: InternalClient
     log: FilteringBoundLogger
 
     def make_sign_in(

@@ -17,10 +17,10 @@ from frontends.sign_in.sign_in import ProtocolTurn, Proved, SignIn, SignInAddres
 from frontends.sign_in.tries import try_password
 from watchword import errors
 from watchword.first_factor_calls import ChangeProof
+from watchword.internal_client import InternalClient
 from watchword.methods import ALL
 from watchword.names import normalised_name
 from watchword.password_change import PasswordChange
-from watchword.self_service_calls import SelfServiceCalls
 
 LOOK_UP_S: Final = 5.0  # long enough to leave one silent server; staff must also get in while the directory is down
 
@@ -91,7 +91,7 @@ class Passwords:
 class _Allowance:
     """The calls of the portal and the console for one password. An accepted one also confirms the session."""
 
-    def __init__(self, cluster: SelfServiceCalls, sign_in: SignIn, session: bytes) -> None:
+    def __init__(self, cluster: InternalClient, sign_in: SignIn, session: bytes) -> None:
         self._cluster = cluster
         self._user = sign_in.user
         self._session = session

@@ -26,8 +26,8 @@ from frontends.web_server.application import application, services_of
 from frontends.web_server.configuration import Configuration
 from frontends.web_server.connections import Connection
 from frontends.web_server.tls import server_tls
-from watchword.client import Client
 from watchword.errors import WatchwordError
+from watchword.internal_client import InternalClient
 
 STOPPING_S_MAX = 15  # for requests that are being answered
 GOODBYE_S = 1.0
@@ -102,7 +102,7 @@ async def checked_services(configuration: Configuration, log: FilteringBoundLogg
         return [service.name for service in services_of(configuration, site_of(configuration, client, log))]
 
 
-def site_of(configuration: Configuration, client: Client, log: FilteringBoundLogger) -> WebSite:
+def site_of(configuration: Configuration, client: InternalClient, log: FilteringBoundLogger) -> WebSite:
     options = configuration.options
     return WebSite(
         base=options.base.removesuffix(":443"),
@@ -126,7 +126,7 @@ def pages_of(configuration: Configuration) -> PageRenderer:
     )
 
 
-async def follow_status(client: Client, site: WebSite) -> None:
+async def follow_status(client: InternalClient, site: WebSite) -> None:
     """Poll the cluster's PIN setting for the pages. If a poll fails, the previous value is kept."""
     while True:
         with suppress(WatchwordError):
@@ -160,7 +160,7 @@ class Server(uvicorn.Server):
 class Health:
     """The health check for load balancers. It queries the nodes at most every two seconds."""
 
-    def __init__(self, client: Client) -> None:
+    def __init__(self, client: InternalClient) -> None:
         self._client = client
         self._asking: asyncio.Task[bool] | None = None
         self._until = 0.0

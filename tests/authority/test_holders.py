@@ -129,7 +129,7 @@ def test_the_key_is_sent_only_when_each_node_says_itself_that_the_old_root_is_go
         assert credentials.ca == NEW.root_certificate, "a thief could answer"
         yield client
 
-    monkeypatch.setattr(replacing, "Client", connected)
+    monkeypatch.setattr(replacing, "InternalClient", connected)
     monkeypatch.setattr(replacing, "load_credentials", lambda *_: Credentials(BOTH, b"", b""))
     run = run_of(client)
     run.status = status

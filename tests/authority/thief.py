@@ -22,9 +22,9 @@ from datastore.backups.files import BackupFiles
 from datastore.keys import load_kek
 from datastore.recipients import OpeningKeys
 from tools.times import now_ms
-from watchword.client import Client
 from watchword.credentials import Credentials
 from watchword.errors import Unavailable, WatchwordError
+from watchword.internal_client import InternalClient
 from watchword.profile import load_profile
 from watchword.v1.authority_pb2 import ReportHolderRequest
 
@@ -46,7 +46,7 @@ class Thief:
         forged = x509.issue_client(self._issuing, x509.client_identity(self._identity.cluster_id, name), now_ms())
         credentials = Credentials(self._node.ca_file.read_bytes(), forged.chain_pem, forged.key_pem)
         profile = load_profile(self._host.profile).at(str(self._node.client))
-        return Client(profile, credentials=credentials, timeout_s=3), forged.chain_pem
+        return InternalClient(profile, credentials=credentials, timeout_s=3), forged.chain_pem
 
     async def can_call(self, name):
         async with self.client(name)[0] as client:
@@ -91,7 +91,7 @@ class Thief:
         credentials = grpc.ssl_server_credentials([(self._as_node.key_pem, self._as_node.chain_pem)])
         port = server.add_secure_port("127.0.0.1:0", credentials)
         await server.start()
-        async with Client(load_profile(Path(profile)).at(f"127.0.0.1:{port}"), timeout_s=2) as client:
+        async with InternalClient(load_profile(Path(profile)).at(f"127.0.0.1:{port}"), timeout_s=2) as client:
             with suppress(WatchwordError):
                 await client.get_status()
         await server.stop(None)

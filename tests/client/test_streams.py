@@ -6,7 +6,7 @@ from cluster.services.errors import CallError, ErrorKind
 from tests.support.client.balancer import balancing
 from tests.support.client.fake_cluster import HANG
 from watchword import errors
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 from watchword.v1.backup_pb2 import CreateBackupResponse, ExportTokensResponse
 from watchword.v1.errands_pb2 import Errand
 from watchword.v1.events_pb2 import ReadEventsRequest, ReadEventsResponse
@@ -31,7 +31,7 @@ async def test_a_stream_finds_another_node_behind_a_load_balancer(fake_cluster, 
     bad.incarnation, good.incarnation = f"1-{'1' * 32}" if fault == "older" else RESTORED, RESTORED
     profile = fake_cluster.profile()
     profile.incarnation_file.write_text(RESTORED)
-    async with balancing(nodes) as balancer, Client(profile.at(balancer.endpoint), timeout_s=3) as client:
+    async with balancing(nodes) as balancer, InternalClient(profile.at(balancer.endpoint), timeout_s=3) as client:
         assert [each async for each in read(client)] == [message, message]
     assert bad.asked(method) == good.asked(method)
 
@@ -41,7 +41,7 @@ async def test_nothing_is_retried_after_the_first_message(fake_cluster, method):
     read, message = STREAMS[method]
     for node in fake_cluster.start(2):
         node.answers[method] = [message, NO_QUORUM]
-    async with Client(fake_cluster.profile()) as client:
+    async with InternalClient(fake_cluster.profile()) as client:
         stream = read(client)
         assert await anext(stream) == message
         with pytest.raises(errors.NoQuorum):
@@ -54,7 +54,7 @@ async def test_jobs_come_from_the_next_node_if_the_first_is_not_current(fake_clu
     stale, current = fake_cluster.start(2)
     stale.answers["Attend"] = [NO_QUORUM]
     current.answers["Attend"] = [Errand(), job]
-    async with Client(fake_cluster.profile(), random=lambda: 0.0) as client:
+    async with InternalClient(fake_cluster.profile(), random=lambda: 0.0) as client:
         assert [each async for each in client.attend(HeldLease(name="texts", epoch=1))] == [job]
 
 
@@ -62,7 +62,7 @@ async def test_each_endpoint_is_asked_even_after_the_timeout(fake_cluster):
     read, message = STREAMS["Read"]
     for node, answer in zip(fake_cluster.start(3), (NO_QUORUM, NO_QUORUM, message), strict=True):
         node.answers["Read"] = [answer]
-    async with Client(fake_cluster.profile(), timeout_s=0.001, random=lambda: 0.0) as client:
+    async with InternalClient(fake_cluster.profile(), timeout_s=0.001, random=lambda: 0.0) as client:
         assert [each async for each in read(client)] == [message]
 
 
@@ -70,7 +70,7 @@ async def test_a_backup_ends_if_its_node_falls_silent(fake_cluster, monkeypatch)
     monkeypatch.setattr("watchword.backup_calls.SILENCE_S_MAX", 1.0)
     read, message = STREAMS["Create"]
     fake_cluster.start(1)[0].answers["Create"] = [message, HANG]
-    async with Client(fake_cluster.profile()) as client:
+    async with InternalClient(fake_cluster.profile()) as client:
         stream = read(client)
         assert await anext(stream) == message
         with pytest.raises(errors.NoAnswerInTime):

@@ -16,7 +16,7 @@ from urllib.parse import parse_qs, urlsplit
 
 from demo.telephones.behavior import BEHAVIORS
 from demo.telephones.telephone import Telephones
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 from watchword.profile import load_profile
 
 TEXTS_PORT, SIP_PORT, SYSLOG_PORT = 8443, 5060, 6514
@@ -51,7 +51,7 @@ async def serve(address):
 
 
 async def begin(texted, called):
-    async with Client(load_profile(Path(sys.argv[1], "shop/client.toml")), timeout_s=15) as client:
+    async with InternalClient(load_profile(Path(sys.argv[1], "shop/client.toml")), timeout_s=15) as client:
         began_s = time.monotonic()
         text, call = await asyncio.gather(
             client.begin(texted, os.urandom(16), method="TEXT_MESSAGE"),

@@ -19,8 +19,8 @@ import pyotp
 
 from tests.dependencies.servers import PASSWORD, USERS
 from tests.support.radius.asking import ACCEPT, CHALLENGE, STATE, access_request, proven
-from watchword.client import Client
 from watchword.errors import WatchwordError
+from watchword.internal_client import InternalClient
 from watchword.profile import load_profile
 
 GATEWAYS = {"ldap": 100, "radius": 101}  # their hosts, by where their passwords are checked
@@ -76,7 +76,7 @@ def record(*fields):
 
 
 async def main():
-    async with Client(load_profile(Path(sys.argv[1], "shop/client.toml")), prefer_leader=True) as client:
+    async with InternalClient(load_profile(Path(sys.argv[1], "shop/client.toml")), prefer_leader=True) as client:
         paths = {"grpc": partial(by_grpc, client)}
         for kind, gateway in GATEWAYS.items():
             paths[f"stranger {kind}"] = partial(by_radius, gateway, [1], None)

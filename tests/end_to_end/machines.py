@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from tests.support.end_to_end.running import COMMAND, WAIT_S, Process, free_ports, wait_for
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 from watchword.profile import Profile, load_profile
 
 EXIT_REMOVED = 7
@@ -140,8 +140,8 @@ class Machines:
         path.write_text("\n".join([f"endpoints = [{endpoints}]", *lines[1:]]) + "\n")
         return load_profile(path)
 
-    def client(self, *numbers: int, timeout_s: float = 10.0) -> Client:
-        return Client(self.profile(*numbers), timeout_s=timeout_s)
+    def client(self, *numbers: int, timeout_s: float = 10.0) -> InternalClient:
+        return InternalClient(self.profile(*numbers), timeout_s=timeout_s)
 
     async def until_serving(self) -> None:
         async with self.client(timeout_s=3.0) as client, asyncio.timeout(WAIT_S):

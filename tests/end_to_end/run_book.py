@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from tests.support.end_to_end.running import COMMAND, Process, free_ports, wait_for
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 from watchword.profile import load_profile
 
 BOOK = Path(__file__).resolve().parents[2] / "docs" / "by-hand.md"
@@ -160,8 +160,8 @@ class Machines:
     def status(self, exit_code: int = 0) -> str:
         return self.shell("watchword status", exit_code=exit_code)
 
-    def client(self, profile: Path | None = None, timeout_s: float = 20.0) -> Client:
-        return Client(load_profile(profile or self.etc(1) / "oncall" / "client.toml"), timeout_s=timeout_s)
+    def client(self, profile: Path | None = None, timeout_s: float = 20.0) -> InternalClient:
+        return InternalClient(load_profile(profile or self.etc(1) / "oncall" / "client.toml"), timeout_s=timeout_s)
 
     def until(self, words: str, exit_code: int = 0) -> None:
         """Wait until `watchword status` prints these words."""

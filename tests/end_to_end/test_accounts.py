@@ -7,7 +7,7 @@ import pytest
 from tests.support.end_to_end.clients import profile_of
 from tests.support.end_to_end.profiles import run
 from tests.support.end_to_end.running import SECRET_BYTES, code, enrol
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 from watchword.v1 import people_pb2 as people
 from watchword.v1 import self_service_pb2 as portal
 from watchword.v1 import settings_pb2
@@ -19,7 +19,10 @@ PHONE, OTHER_PHONE = "+493023125001", "+493023125002"
 
 async def test_a_lost_phone_and_a_link_that_is_shown(start):
     cluster = start("--nodes", "1")
-    async with cluster.client() as client, Client(await asyncio.to_thread(profile_of, cluster, "web", "portal")) as web:
+    async with (
+        cluster.client() as client,
+        InternalClient(await asyncio.to_thread(profile_of, cluster, "web", "portal")) as web,
+    ):
         await enrol(client, "anna")
         await client.put_people([people.PersonChange(user_id="anna", person=people.Person(phone=PHONE))])
         session = (await web.open_session("anna", passcode=code(0))).session
@@ -48,7 +51,12 @@ async def test_staff_wait_for_an_operators_approval(start):
     helpdesk, directory, console = [
         await asyncio.to_thread(profile_of, cluster, role, role) for role in ("helpdesk", "connector", "console")
     ]
-    async with cluster.client() as client, Client(helpdesk) as desk, Client(directory) as ldap, Client(console) as web:
+    async with (
+        cluster.client() as client,
+        InternalClient(helpdesk) as desk,
+        InternalClient(directory) as ldap,
+        InternalClient(console) as web,
+    ):
         lease = people.HeldLease(name="directory", epoch=(await ldap.acquire_lease("directory", 600)).epoch)
 
         async def from_directory(phone):

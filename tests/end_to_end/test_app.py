@@ -13,7 +13,7 @@ import pytest
 
 from tests.support.app_phone import APPROVE, Phone
 from tests.support.end_to_end.running import COMMAND, WAIT_S, Cluster
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 from watchword.profile import load_profile
 from watchword.v1 import app_pb2 as app
 from watchword.v1.settings_pb2 import Settings
@@ -29,8 +29,8 @@ class Place:
     """A cluster where anna exists. `relays`: an app's server at each node, with one certificate; `frontend`: at all."""
 
     cluster: Cluster
-    frontend: Client
-    relays: list[Client]
+    frontend: InternalClient
+    relays: list[InternalClient]
 
 
 @pytest.fixture
@@ -45,7 +45,8 @@ async def place(start: Callable[..., Cluster], tmp_path: Path) -> AsyncIterator[
     async with AsyncExitStack() as stack:
         frontend = await stack.enter_async_context(cluster.client(timeout_s=20.0))
         relays = [
-            await stack.enter_async_context(Client(own.at(endpoint), timeout_s=20.0)) for endpoint in own.endpoints
+            await stack.enter_async_context(InternalClient(own.at(endpoint), timeout_s=20.0))
+            for endpoint in own.endpoints
         ]
         await frontend.set_settings(SETTINGS)
         await frontend.add_user("anna")

@@ -13,9 +13,9 @@ import pytest
 
 from tests.support.end_to_end.clients import profile_of
 from tests.support.end_to_end.running import WAIT_S, Cluster, code, enrol
-from watchword.client import Client
 from watchword.errors import Unavailable, WatchwordError
 from watchword.failover import FailoverPolicy
+from watchword.internal_client import InternalClient
 from watchword.v1.administration_pb2 import TOKEN_TYPE_HOTP, AddTokenRequest
 
 Start = Callable[..., Cluster]
@@ -99,7 +99,7 @@ async def test_a_client_keeps_its_role_when_all_nodes_restart(start: Start, capl
 
     async def keep_asking(endpoint: str) -> None:
         eager = FailoverPolicy(backoff_first_s=0.005, backoff_s_max=0.005)
-        async with Client(profile.at(endpoint), policy=eager) as client:
+        async with InternalClient(profile.at(endpoint), policy=eager) as client:
             while True:
                 with suppress(Unavailable):
                     await client.get_status()

@@ -25,8 +25,8 @@ from cluster.node.clock import system_wall_ms
 from cluster.state.core.names import CertificateIdentity, parse_identity
 from tests.support.end_to_end.running import WAIT_S, Cluster, Process, code, enrol
 from tests.support.node.shown_certificate import until_shown
-from watchword.client import Client
 from watchword.errors import NotAllowed, WatchwordError
+from watchword.internal_client import InternalClient
 from watchword.profile import Profile, load_profile
 from watchword.v1 import authentication_pb2, authentication_pb2_grpc
 
@@ -75,7 +75,7 @@ async def ended(stream: OpenStream) -> grpc.StatusCode:
         return found
 
 
-async def refused(client: Client) -> str:
+async def refused(client: InternalClient) -> str:
     """The reason with which a node refuses a client, as soon as it has applied the revocation."""
     async with asyncio.timeout(WAIT_S):
         while True:
@@ -97,14 +97,14 @@ async def test_a_client_is_added_signs_in_and_is_revoked_everywhere(start: Start
     assert profile.endpoints == cluster.profile.endpoints
     async with cluster.client() as client:
         await enrol(client, "alice")
-    async with Client(profile) as radius:
+    async with InternalClient(profile) as radius:
         assert (await radius.verify("alice", code(0))).accepted
         with pytest.raises(NotAllowed):
             await radius.add_user("bob")
     exit_code, out = await asyncio.to_thread(watchword, "client", "renew", profile=tmp_path / "radius" / "client.toml")
     assert exit_code == 0, out
     streams = [OpenStream(profile, endpoint) for endpoint in profile.endpoints]
-    clients = [Client(profile.at(endpoint)) for endpoint in profile.endpoints]
+    clients = [InternalClient(profile.at(endpoint)) for endpoint in profile.endpoints]
     for number, stream in enumerate(streams):
         assert (await stream.verify(f"before-{number}")).response.decision == authentication_pb2.DECISION_REJECT
         assert not (await clients[number].verify("alice", "000000")).accepted
@@ -146,7 +146,7 @@ async def test_certificates_of_another_cluster_expired_or_not_yet_valid(start: S
         (tmp_path / f"{name}.key").write_bytes(credential.key_pem)
         profile = Profile(own.endpoints, own.ca_file, tmp_path / f"{name}.pem", tmp_path / f"{name}.key")
         with pytest.raises(WatchwordError, match=says):
-            async with Client(profile, timeout_s=2.0) as client:
+            async with InternalClient(profile, timeout_s=2.0) as client:
                 await client.list_users()
 
 
@@ -159,7 +159,7 @@ async def test_nodes_change_their_certificates_under_load_and_no_call_fails(star
     over, answered = asyncio.Event(), [0, 0, 0]
 
     async def sign_in(number: int) -> None:
-        async with Client(cluster.profile.at(cluster.profile.endpoints[number])) as client:
+        async with InternalClient(cluster.profile.at(cluster.profile.endpoints[number])) as client:
             while not over.is_set():
                 assert not (await client.verify("nobody", "000000")).accepted
                 answered[number] += 1

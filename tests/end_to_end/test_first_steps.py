@@ -3,7 +3,7 @@
 import json
 
 from tests.support.end_to_end.running import Process, code, enrol, free_ports
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 from watchword.profile import load_profile
 
 
@@ -34,6 +34,6 @@ async def test_a_killed_leader_a_live_backup_a_drill_and_a_restore(start, tmp_pa
     address, kek = f"127.0.0.1:{free_ports()}", cluster.directory / "kek.key"
     assert answer("restore", backup, "--dir", restored, "--kek", kek, "--address", address)["users"] == 1
     started("serve", "--config", restored / "watchword.toml").says('"event": "started"')
-    async with Client(load_profile(cluster.directory / "client.toml").at(address), timeout_s=30) as client:
+    async with InternalClient(load_profile(cluster.directory / "client.toml").at(address), timeout_s=30) as client:
         # The restore skips 20 codes, so the one that was used after the backup doesn't work again.
         assert [(await client.verify("alice", code(each))).accepted for each in (2, 22)] == [False, True]

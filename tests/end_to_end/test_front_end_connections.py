@@ -15,8 +15,8 @@ from cluster.services.problems.services import DAY_MS
 from datastore.files import RealFiles
 from datastore.recipients import OpeningKeys
 from demo.files import ROOT_KEY_FILE
-from watchword.client import Client
 from watchword.credentials import Credentials
+from watchword.internal_client import InternalClient
 from watchword.problems import id_of, severity_of
 
 
@@ -34,7 +34,7 @@ async def test_a_renewed_certificate_is_a_problem_while_the_old_one_is_presented
         return {id_of(each): severity_of(each) for each in await client.list_problems() if "certificate" in each.name}
 
     credentials = Credentials(root.chain_pem, old.chain_pem, old.key_pem)
-    async with cluster.client() as client, Client(profile, credentials=credentials) as replica:
+    async with cluster.client() as client, InternalClient(profile, credentials=credentials) as replica:
         assert await problems() == {}
         await replica.verify("alice", "1")
         assert await problems() == {f"certificate_ends:{identity.name}": "critical"}

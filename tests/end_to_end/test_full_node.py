@@ -14,7 +14,7 @@ from grpc_health.v1.health_pb2_grpc import HealthStub
 from cluster.node.open_files import connections_max
 from tests.support.end_to_end.running import Process, free_ports
 from tests.warm_start import COMMAND
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 from watchword.profile import load_profile
 
 OPEN_FILES = 512
@@ -71,7 +71,7 @@ async def test_a_full_node_says_so_and_stays_in_its_load_balancer(tmp_path, port
     profile_file = tmp_path / "node/client.toml"
     profile = load_profile(profile_file)
     async with AsyncExitStack() as stack:
-        connected = await stack.enter_async_context(Client(profile))
+        connected = await stack.enter_async_context(InternalClient(profile))
         assert "connections_nearly_full" not in {problem.name for problem in await connected.list_problems()}
         leaked = await leak_connections(profile, stack)
         assert len(leaked) == LIMIT - 1

@@ -11,7 +11,7 @@ import pytest
 
 from tests.support.end_to_end.running import BETWEEN_S, Cluster, code, enrol
 from tests.support.haproxy import Proxy, proxy
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 
 __all__ = ["proxy"]  # fixtures
 pytestmark = pytest.mark.timeout(300)
@@ -27,7 +27,7 @@ class Load:
         self.slowest_s = 0.0
         self.over = False
 
-    async def sign_in(self, client: Client, user: str) -> None:
+    async def sign_in(self, client: InternalClient, user: str) -> None:
         counter = 0
         while not self.over:
             before = time.monotonic()
@@ -50,7 +50,7 @@ class Load:
 async def test_nodes_die_and_drain_behind_it_and_no_sign_in_fails(proxy: tuple[Cluster, Proxy]) -> None:
     cluster, haproxy = proxy
     profile = cluster.profile.at(f"127.0.0.1:{haproxy.port}")
-    clients = [Client(profile, timeout_s=TIMEOUT_S) for _ in range(6)]
+    clients = [InternalClient(profile, timeout_s=TIMEOUT_S) for _ in range(6)]
     load = Load()
     users = [f"user-{number}" for number in range(USERS)]
     try:

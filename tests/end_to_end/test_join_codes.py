@@ -16,8 +16,8 @@ from tools.nodes import join_codes
 from tools.nodes.join_codes import create_code, decode, encode, redeem
 from tools.nodes.node_operator import write_operator_profile
 from watchword import join_token
-from watchword.client import Client
 from watchword.errors import InvalidArgument, NotAllowed, Overloaded
+from watchword.internal_client import InternalClient
 from watchword.profile import load_profile
 
 
@@ -61,13 +61,13 @@ async def test_machines_join_with_a_code(machines: Machines, tmp_path: Path) -> 
         assert not admission.has_node
         assert [(each.name, each.allowed) for each in (await client.list_machines()).machines] == [("dmz", ["portal"])]
     admission.invitation.write(tmp_path / "dmz")
-    async with Client(load_profile(tmp_path / "dmz" / "client.toml")) as agent:
+    async with InternalClient(load_profile(tmp_path / "dmz" / "client.toml")) as agent:
         await agent.issue_certificate((), request_of(tmp_path / "dmz" / "agent.key"))
         with pytest.raises(NotAllowed):
             await agent.add_node_operator(b"")
 
     profile = await write_operator_profile(machines.node(1) / "watchword.toml", tmp_path / "root")
-    async with Client(load_profile(profile)) as root:
+    async with InternalClient(load_profile(profile)) as root:
         await root.invite()
 
     anyone = tls_context(is_server=False)

@@ -12,8 +12,8 @@ from typing import Any
 import pytest
 
 from tests.support.end_to_end.running import COMMAND, WAIT_S, Cluster
-from watchword.client import Client
 from watchword.errors import FailedPrecondition
+from watchword.internal_client import InternalClient
 from watchword.profile import load_profile
 from watchword.v1.leases_pb2 import Lease
 
@@ -35,11 +35,11 @@ def command(cluster: Cluster, *arguments: str) -> dict[str, Any]:
     return answer
 
 
-async def connector(cluster: Cluster, name: str, directory: Path) -> Client:
+async def connector(cluster: Cluster, name: str, directory: Path) -> InternalClient:
     """A client with its own certificate from `client add`."""
     out = str(directory / name)
     await asyncio.to_thread(command, cluster, "client", "add", name, "--role", "connector", "--out", out)
-    return Client(load_profile(directory / name / "client.toml"), timeout_s=20.0)
+    return InternalClient(load_profile(directory / name / "client.toml"), timeout_s=20.0)
 
 
 async def refused(lease: Any) -> str:
@@ -48,7 +48,7 @@ async def refused(lease: Any) -> str:
     return raised.value.reason
 
 
-async def acquired(client: Client, ttl_s: float) -> Lease:
+async def acquired(client: InternalClient, ttl_s: float) -> Lease:
     """Acquire the lease as soon as it is free."""
     async with asyncio.timeout(WAIT_S):
         while True:

@@ -13,8 +13,8 @@ from cluster.node.certificates.x509 import hosts_of, site_names_of
 from tests.end_to_end.machines import Machines
 from tests.support.end_to_end.running import code, enrol, wait_for
 from tools.site import changes
-from watchword.client import Client
 from watchword.errors import NoConnection
+from watchword.internal_client import InternalClient
 
 pytestmark = pytest.mark.timeout(240)
 SHARED = "127.0.0.100"
@@ -72,7 +72,7 @@ async def accepts_shared(machines: Machines, number: int) -> bool:
     """Whether a client that knows only the load balancer gets an answer from this node."""
     async with (
         balancer(SHARED, (f"127.0.0.{number}", machines.port)) as address,
-        Client(machines.profile().at(address), timeout_s=10.0) as client,
+        InternalClient(machines.profile().at(address), timeout_s=10.0) as client,
     ):
         return not isinstance((await client.get_statuses())[address], NoConnection)
 
@@ -88,7 +88,7 @@ async def test_running_and_joining_nodes_get_a_name_and_lose_it_while_users_sign
     await machines.until_serving()
     over, accepted = asyncio.Event(), []
 
-    async def sign_in(client: Client) -> None:
+    async def sign_in(client: InternalClient) -> None:
         while not over.is_set():
             accepted.append((await client.verify("alice", code(len(accepted)))).accepted)
             await asyncio.sleep(0.02)
@@ -152,12 +152,12 @@ async def test_front_ends_know_one_address_only(machines: Machines) -> None:
     for counter, number in enumerate((1, 2)):
         async with (
             balancer(SHARED, (f"127.0.0.{number}", machines.port)) as address,
-            Client(machines.profile().at(address)) as client,
+            InternalClient(machines.profile().at(address)) as client,
         ):
             assert (await client.verify("alice", code(counter))).accepted
     async with (
         balancer(SHARED, ("127.0.0.3", machines.port)) as address,
-        Client(machines.profile().at(address), timeout_s=3.0) as client,
+        InternalClient(machines.profile().at(address), timeout_s=3.0) as client,
     ):
         with pytest.raises(NoConnection, match="did not issue, or not for this address"):
             await client.verify("alice", code(2))

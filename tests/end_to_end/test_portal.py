@@ -9,7 +9,7 @@ import pytest
 
 from tests.support.end_to_end.clients import profile_of
 from tests.support.end_to_end.running import Cluster
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 from watchword.v1 import people_pb2 as people
 from watchword.v1 import self_service_pb2 as portal
 
@@ -22,14 +22,14 @@ async def test_one_of_thirty_presses_is_in(start: Callable[..., Cluster]) -> Non
     cluster = start("--nodes", "3")
     async with (
         cluster.client() as operator,
-        Client(await asyncio.to_thread(profile_of, cluster, "mailer", "mailer")) as mailer,
+        InternalClient(await asyncio.to_thread(profile_of, cluster, "mailer", "mailer")) as mailer,
     ):
         person = people.Person(mail="anna@example.org")
         await operator.put_people([people.PersonChange(user_id="anna", person=person, welcome=True)])
         lease = await mailer.acquire_lease("mail", 60)
         (mail,) = (await mailer.take_mail(people.HeldLease(name="mail", epoch=lease.epoch), 1)).mails
     own = await asyncio.to_thread(profile_of, cluster, "portal", "portal")
-    portals = [Client(own.at(endpoint)) for endpoint in own.endpoints]
+    portals = [InternalClient(own.at(endpoint)) for endpoint in own.endpoints]
     try:
 
         async def press(number: int) -> bytes:

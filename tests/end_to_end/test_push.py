@@ -15,7 +15,7 @@ from tests.support.app_phone import Phone
 from tests.support.end_to_end.clients import ensure_client
 from tests.support.end_to_end.running import Cluster, Process
 from tests.support.push.push_service import CONTACT, push_service
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 from watchword.profile import load_profile
 from watchword.v1 import settings_pb2
 from watchword.v1.administration_pb2 import ROLE_CALLER, ROLE_RELAY
@@ -47,7 +47,7 @@ async def test_a_sign_in_wakes_the_phone(start: Callable[..., Cluster], tmp_path
                 "the connector's lease",
             )
             phone = Phone(ORIGIN)
-            async with Client(relay) as app:
+            async with InternalClient(relay) as app:
                 await phone.activate(app, (await client.issue_activation("anna")).code)
                 await app.set_push(phone.visit, f"{service.origin}/to/one", point, bytes(16))
                 found = await app.get_questions(phone.visit)

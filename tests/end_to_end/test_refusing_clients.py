@@ -7,8 +7,8 @@ import pytest
 
 from tests.end_to_end.restoring import run
 from tests.support.end_to_end.running import COMMAND, code, enrol
-from watchword.client import Client
 from watchword.errors import OlderIncarnation
+from watchword.internal_client import InternalClient
 from watchword.profile import load_profile
 
 
@@ -21,7 +21,7 @@ async def test_status_names_the_programs_that_have_seen_another_restore(start, t
         (tmp_path / name / "client.incarnation").write_text(f"{counter}-{'f' * 32}\n")
 
     async def is_refused(name):
-        async with Client(load_profile(tmp_path / name / "client.toml"), timeout_s=3) as client:
+        async with InternalClient(load_profile(tmp_path / name / "client.toml"), timeout_s=3) as client:
             with pytest.raises(OlderIncarnation):
                 await (client.stream() if name == "rival" else client).verify("nobody", "123456")
 
@@ -38,6 +38,6 @@ async def test_status_names_the_programs_that_have_seen_another_restore(start, t
     assert "Healthy" not in printed
 
     (tmp_path / "shop/client.incarnation").unlink()
-    async with Client(load_profile(tmp_path / "shop/client.toml")) as client:
+    async with InternalClient(load_profile(tmp_path / "shop/client.toml")) as client:
         assert (await client.verify("anna", code(0))).accepted
         assert not (await client.get_status()).refusing_clients, "a front end doesn't learn of other clients"

@@ -24,8 +24,8 @@ from tests.support.end_to_end.running import SECRET_BYTES, WAIT_S, Cluster, Proc
 from tests.support.owned import ADD_OWNER
 from tests.support.services.site import reason
 from watchword import load_profile
-from watchword.client import Client
 from watchword.errors import WatchwordError
+from watchword.internal_client import InternalClient
 from watchword.v1 import administration_pb2
 
 Start = Callable[..., Cluster]
@@ -44,7 +44,7 @@ class Person:
     counter: int = 0
     used: list[str] = field(default_factory=list)
 
-    async def sign_in(self, client: Client) -> bool:
+    async def sign_in(self, client: InternalClient) -> bool:
         shown = code(self.counter)
         self.counter += 1
         accepted = (await client.verify(self.name, shown)).accepted
@@ -53,12 +53,12 @@ class Person:
         return accepted
 
 
-async def enrolled(client: Client) -> list[Person]:
+async def enrolled(client: InternalClient) -> list[Person]:
     return [Person(name, await enrol(client, name)) for name in (f"user-{n}" for n in range(USERS))]
 
 
 @asynccontextmanager
-async def signing_in(client: Client, people: list[Person], most: int) -> AsyncIterator[None]:
+async def signing_in(client: InternalClient, people: list[Person], most: int) -> AsyncIterator[None]:
     """All users sign in again and again until the block ends, each at most so many times."""
     ending = asyncio.Event()
 
@@ -103,7 +103,7 @@ def join(cluster: Cluster, number: int) -> None:
     wait_for(votes, f"node-{number} to vote")
 
 
-async def nothing_used_is_accepted(client: Client, people: list[Person]) -> None:
+async def nothing_used_is_accepted(client: InternalClient, people: list[Person]) -> None:
     for person in people:
         for shown in person.used:
             await client.unlock_user(person.name)
@@ -111,7 +111,7 @@ async def nothing_used_is_accepted(client: Client, people: list[Person]) -> None
         await client.unlock_user(person.name)
 
 
-async def new_codes_work(client: Client, people: list[Person]) -> None:
+async def new_codes_work(client: InternalClient, people: list[Person]) -> None:
     for person in people:
         person.counter += JUMP  # the user presses the button so many times
         await client.resync_token(person.token_id, code(person.counter), code(person.counter + 1))
@@ -166,7 +166,7 @@ async def test_a_cluster_is_restored_from_a_backup_alone(start: Start, tmp_path:
 async def test_a_programs_own_users_are_restored(start: Start, tmp_path: Path) -> None:
     cluster = start("--nodes", "1")
     run(cluster, *ADD_OWNER, "--out", tmp_path / "shop")
-    async with Client(load_profile(tmp_path / "shop")) as shop:
+    async with InternalClient(load_profile(tmp_path / "shop")) as shop:
         await shop.add_user("Ann")
         added = await shop.add_token("Ann", administration_pb2.TOKEN_TYPE_TOTP, pending=True)
         app = pyotp.parse_uri(added.uri)
@@ -181,7 +181,7 @@ async def test_a_programs_own_users_are_restored(start: Start, tmp_path: Path) -
 
     assert run(cluster, "restore", tmp_path / "backup", "--dir", cluster.node(1))["users"] == 1
     cluster = start("--nodes", "1")
-    async with Client(load_profile(tmp_path / "shop")) as shop, cluster.client() as operator:
+    async with InternalClient(load_profile(tmp_path / "shop")) as shop, cluster.client() as operator:
         assert [token.token_id for token in (await shop.get_user("Ann")).tokens] == [added.token_id]
         assert not (await operator.list_users()).users
         assert await reason(shop.issue_recovery_codes("Ann", receipt=receipt)) == "RECEIPT_NEEDED"

@@ -19,8 +19,8 @@ import pytest
 from tests.end_to_end.run_book import BOOK, Machines, blocks
 from tests.support.end_to_end.fake_time import faketime, warm
 from tests.support.end_to_end.running import WAIT_S, code, enrol, wait_for
-from watchword.client import Client
 from watchword.errors import WatchwordError
+from watchword.internal_client import InternalClient
 from watchword.profile import load_profile
 from watchword.v1 import cluster_pb2 as cluster
 
@@ -298,7 +298,7 @@ async def test_one_machine_is_reverted_and_then_gets_another_address(machines: M
         machines.until(LOSES_ONE)
         assert "address:" not in machines.shell(f"{DIAGNOSE} || true", 3).replace("_address:", "")
     profile = load_profile(machines.etc(1) / "oncall" / "client.toml")
-    async with Client(profile.at(machines.placed(3, "198.51.100.3:7400")), timeout_s=30) as moved:
+    async with InternalClient(profile.at(machines.placed(3, "198.51.100.3:7400")), timeout_s=30) as moved:
         assert (await moved.verify("anna", code(1))).accepted
 
 
@@ -385,7 +385,7 @@ def revert(machines: Machines, number: int) -> None:
     (machines.safe / "snapshot").rename(machines.node(number))
 
 
-async def signs_in_after_a_restore(client: Client, counter: int) -> int:
+async def signs_in_after_a_restore(client: InternalClient, counter: int) -> int:
     """Used and skipped codes are rejected, and the code after them is accepted; returns the next counter."""
     await client.unlock_user("anna")
     for used in range(max(0, counter - JUMP - 2), counter - JUMP):
@@ -410,7 +410,7 @@ def holds(archive: cluster.ArchiveStatus, index: int) -> bool:
     return is_stored and archive.backup_index > 0  # after a restore, the archive may begin before the first backup
 
 
-async def nodes_of(client: Client) -> list[cluster.NodeStatus]:
+async def nodes_of(client: InternalClient) -> list[cluster.NodeStatus]:
     answers = (await client.get_statuses()).values()
     return [answer.node for answer in answers if not isinstance(answer, WatchwordError)]
 

@@ -10,8 +10,8 @@ from collections.abc import Callable
 import pytest
 
 from tests.support.end_to_end.running import Cluster, code, enrol
-from watchword.client import Client
 from watchword.coalesce import CoalescingVerifier
+from watchword.internal_client import InternalClient
 
 Start = Callable[..., Cluster]
 pytestmark = pytest.mark.timeout(240)
@@ -23,7 +23,7 @@ SIGN_INS = 15
 class Load:
     """Each user signs in repeatedly with the next code, and must be accepted."""
 
-    def __init__(self, verifier: CoalescingVerifier | Client) -> None:
+    def __init__(self, verifier: CoalescingVerifier | InternalClient) -> None:
         self._verifier = verifier
         self.accepted = 0
 
@@ -80,7 +80,7 @@ async def test_a_node_killed_and_one_stopped_under_a_stream_fail_no_call(start: 
 @pytest.mark.timed
 async def test_a_front_end_loses_no_call_when_its_leader_freezes_dies_or_stops(start: Start) -> None:
     cluster = start()
-    async with Client(cluster.profile, timeout_s=30.0, prefer_leader=True) as client:
+    async with InternalClient(cluster.profile, timeout_s=30.0, prefer_leader=True) as client:
         await asyncio.gather(*(enrol(client, user) for user in USERS))
         for turn, fault in enumerate((signal.SIGSTOP, signal.SIGKILL, signal.SIGTERM)):
             await cluster.until_serving(1, 2, 3)

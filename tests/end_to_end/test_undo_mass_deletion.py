@@ -12,7 +12,7 @@ from tests.end_to_end.archives import with_archive
 from tests.end_to_end.restoring import command, run
 from tests.support.end_to_end.running import wait_for
 from watchword import TOKEN_TYPE_HOTP
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 from watchword.profile import load_profile
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
@@ -55,7 +55,7 @@ async def test_one_restore_brings_back_5000_users_and_the_leaver_stays_out(start
 
     async with (
         cluster.client(timeout_s=30) as client,
-        Client(load_profile(tmp_path / "script/client.toml"), timeout_s=30) as script,
+        InternalClient(load_profile(tmp_path / "script/client.toml"), timeout_s=30) as script,
     ):
         await for_each(["busy", *names], lambda name: enroll(client, name))
         point = (await client.get_status()).node.applied_index

@@ -14,8 +14,8 @@ import pytest
 from cluster.state.core.commands import VERSION
 from tests.end_to_end.machines import Machines
 from tests.support.end_to_end.running import BETWEEN_S, COMMAND, SECRET_BYTES, WAIT_S, code, wait_for
-from watchword.client import Client
 from watchword.errors import WatchwordError
+from watchword.internal_client import InternalClient
 from watchword.v1 import administration_pb2
 
 NEXT_PROGRAM = [*COMMAND, str(Path(__file__).with_name("next_version.py"))]
@@ -39,7 +39,7 @@ def machines(tmp_path: Path) -> Iterator[Machines]:
 
 
 @contextlib.asynccontextmanager
-async def signing_in(client: Client, *names: str) -> AsyncIterator[list[str]]:
+async def signing_in(client: InternalClient, *names: str) -> AsyncIterator[list[str]]:
     """Let each of these users sign in again and again. Yields the results: accepted, rejected, or an error."""
     found: list[str] = []
     stop = asyncio.Event()
@@ -66,9 +66,9 @@ async def signing_in(client: Client, *names: str) -> AsyncIterator[list[str]]:
         await asyncio.gather(*tasks)
 
 
-def at(machines: Machines, number: int) -> Client:
+def at(machines: Machines, number: int) -> InternalClient:
     """A client that only asks this node."""
-    return Client(machines.profile(1, 2, 3).at(machines.address(number)), timeout_s=10.0)
+    return InternalClient(machines.profile(1, 2, 3).at(machines.address(number)), timeout_s=10.0)
 
 
 async def replace(machines: Machines, number: int, program: Sequence[str], found: Sequence[str]) -> None:

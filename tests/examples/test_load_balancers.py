@@ -18,7 +18,7 @@ from tests.support.end_to_end.running import COMMAND, code, enrol
 from tests.support.faults.fleet import PROXY_HOST, Fleet
 from tests.support.faults.network import programs
 from tests.support.faults.proxy import Proxy
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 from watchword.profile import load_profile
 
 pytestmark = [pytest.mark.long, pytest.mark.timed, pytest.mark.timeout(1200)]
@@ -59,7 +59,7 @@ def part(fleet: Fleet, number: int) -> None:
 class Load:
     """The front end begins ten sign-ins a second, whether or not the earlier ones have ended."""
 
-    def __init__(self, front_end, replaying: Client, group: asyncio.TaskGroup) -> None:
+    def __init__(self, front_end, replaying: InternalClient, group: asyncio.TaskGroup) -> None:
         self._front_end, self._replaying, self._group = front_end, replaying, group
         self._idle, self._counters = deque(f"user-{number}" for number in range(USERS)), Counter()
         self._begun: list[asyncio.Task[None]] = []
@@ -112,7 +112,7 @@ async def test_no_sign_in_is_lost_and_no_code_is_accepted_twice(fleet, balancer,
     endpoint = str(fleet.address(PROXY_HOST))
     async with AsyncExitStack() as stack:
         enter = stack.enter_async_context
-        operator = await enter(Client(fleet.profile(), timeout_s=30))
+        operator = await enter(InternalClient(fleet.profile(), timeout_s=30))
         for first in range(0, USERS, 50):
             await asyncio.gather(*(enrol(operator, f"user-{first + number}") for number in range(50)))
         await enter(balancer(fleet))
@@ -133,7 +133,12 @@ async def test_an_approval_reaches_a_program_whose_node_is_cut_off(fleet: Fleet,
     run(*COMMAND, "client", "add", "relay", "--role", "relay", "--profile", "client.toml", cwd=tmp_path)
     shops = load_profile(tmp_path / "shop/client.toml").at(str(fleet.address(PROXY_HOST)))
     relays = load_profile(tmp_path / "relay/client.toml").at(str(fleet.address(2)))
-    async with nginx(fleet), Client(fleet.profile()) as operator, Client(shops) as shop, Client(relays) as relay:
+    async with (
+        nginx(fleet),
+        InternalClient(fleet.profile()) as operator,
+        InternalClient(shops) as shop,
+        InternalClient(relays) as relay,
+    ):
         await operator.set_settings(APP_SETTINGS)
         phone = await add_phone(operator, relay, "dora")
         await fleet.serving()

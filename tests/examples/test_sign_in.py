@@ -18,7 +18,7 @@ from tests.support.client.libraries import pointed
 from tests.support.rules.organization import PHONE, WRONG, Organization, organization
 from tests.support.services.direct_node import CLIENT_ROLES
 from tests.support.services.site import RecordingNode
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 from watchword.profile import load_profile
 from watchword.v1 import challenges_pb2 as challenges
 from watchword.v1 import people_pb2 as people
@@ -123,7 +123,7 @@ async def test_a_distant_program_can_wait_for_an_approval(org: Organization, tmp
     profile = load_profile(tmp_path / "shop/client.toml")
     async with (
         balancing([SimpleNamespace(endpoint=org.server.address)]) as link,
-        Client(profile.at(link.endpoint), timeout_s=30) as client,
+        InternalClient(profile.at(link.endpoint), timeout_s=30) as client,
     ):
         begun = await client.begin("dora", bytes(16), shows_number=True)
         link.delay_s = 0.25

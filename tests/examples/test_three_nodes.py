@@ -15,7 +15,7 @@ from tests.examples.programs import ACCEPTED, EXAMPLES, hedged_example, running
 from tests.examples.shop import ADD_SHOP, APP_SETTINGS, add_phone, approve
 from tests.support.client.libraries import Failed, Opened, pointed, run
 from tests.support.end_to_end.running import BETWEEN_S, COMMAND, WAIT_S, Cluster, code, enrol
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 from watchword.problems import id_of
 from watchword.profile import load_profile
 from watchword.v1 import authentication_pb2, challenges_pb2
@@ -97,7 +97,7 @@ class Load:
             await self.goes_on()
             over.set()
 
-    async def counted_once(self, operator: Client) -> None:
+    async def counted_once(self, operator: InternalClient) -> None:
         """The audit trail has one event for each sign-in, and a used code is rejected."""
         for user, counter in self.counters.items():
             assert not (await operator.verify(user, code(counter - 1))).accepted
@@ -121,7 +121,7 @@ async def test_no_sign_in_fails_or_counts_twice_when_the_leader_fails(library, r
     shop, load = add_shop(cluster), Load(USERS)
     watchword(cluster, "client", "add", "relay", "--role", "relay", "--out", "relay")
     relays = load_profile(cluster.directory.parent / "relay/client.toml")
-    async with cluster.client(timeout_s=30) as operator, Client(relays, timeout_s=30) as relay:
+    async with cluster.client(timeout_s=30) as operator, InternalClient(relays, timeout_s=30) as relay:
         await asyncio.gather(*(enrol(operator, user) for user in USERS))
         await operator.set_settings(APP_SETTINGS)
         phone = await add_phone(operator, relay, "dora")

@@ -16,8 +16,8 @@ from tests.support.end_to_end.fixtures import start
 from tests.support.end_to_end.running import Process, code, enrol, free_ports, wait_for
 from tests.support.haproxy import proxy
 from tests.support.locations.commands import command, readiness, run, until
-from watchword.client import Client
 from watchword.errors import Unavailable, WatchwordError
+from watchword.internal_client import InternalClient
 
 __all__ = ["proxy", "start"]
 pytestmark = [pytest.mark.long, pytest.mark.timeout(500)]
@@ -60,7 +60,7 @@ def problems_of(cluster):
 
 async def is_accepted(cluster, endpoint, user, passcode):
     """Ask as a new program, which has seen no later incarnation."""
-    async with Client(replace(cluster.profile.at(endpoint), incarnation_file=None), timeout_s=1.0) as client:
+    async with InternalClient(replace(cluster.profile.at(endpoint), incarnation_file=None), timeout_s=1.0) as client:
         try:
             return (await client.verify(user, passcode)).accepted
         except WatchwordError:

@@ -15,7 +15,7 @@ from tests.linearizability.operations import Operation, Value
 from tests.linearizability.recorder import ClientRecorder
 from tests.support.end_to_end.running import SECRET, SECRET_BYTES
 from tests.support.faults.fleet import OPERATOR
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 from watchword.profile import Profile
 from watchword.v1 import administration_pb2
 
@@ -46,7 +46,7 @@ class Load:
         self.recorder = ClientRecorder(time.monotonic)
         self.kinds: Counter[str] = Counter()
         self.guessed: set[str] = set()
-        self._clients = [Client(profile, timeout_s=ATTEMPT_S) for profile in profiles]
+        self._clients = [InternalClient(profile, timeout_s=ATTEMPT_S) for profile in profiles]
         self._random = random
         self._next = {f"user-{number}": 0 for number in range(USERS)}  # by user: the first unused counter
         self._epochs = dict.fromkeys(LEASES, 1)  # the latest known epoch of each lease

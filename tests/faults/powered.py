@@ -15,8 +15,8 @@ from demo.files import open_or_make
 from tests.faults.disks import Disk
 from tests.faults.sign_in_ledger import Ledger
 from tests.support.end_to_end.running import COMMAND, WAIT_S, Process, free_ports
-from watchword.client import Client
 from watchword.errors import WatchwordError
+from watchword.internal_client import InternalClient
 from watchword.profile import load_profile
 
 # So small that nodes write data files during a short load.
@@ -69,8 +69,8 @@ class PoweredCluster:
     def numbers(self) -> list[int]:
         return sorted(self.disks)
 
-    def client(self, timeout_s: float = 20.0) -> Client:
-        return Client(load_profile(self.directory / "client.toml"), timeout_s=timeout_s)
+    def client(self, timeout_s: float = 20.0) -> InternalClient:
+        return InternalClient(load_profile(self.directory / "client.toml"), timeout_s=timeout_s)
 
     def start(self, *numbers: int) -> None:
         for number in numbers:

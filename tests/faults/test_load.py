@@ -20,7 +20,7 @@ class LoadWithoutCluster(Load):
 
 async def test_no_request_begins_in_a_pause_that_directly_follows_another(monkeypatch):
     """The final check compares the record with the cluster's state, so a late write would look like a lost one."""
-    monkeypatch.setattr("tests.faults.load.Client", lambda *args, **kwargs: AsyncMock())
+    monkeypatch.setattr("tests.faults.load.InternalClient", lambda *args, **kwargs: AsyncMock())
     load = LoadWithoutCluster([None] * 4, Random(1))
     try:
         await load.begin()

@@ -9,7 +9,7 @@ from cluster.services.errors import CallError, ErrorKind
 from tests.support.client.fake_cluster import authority, fake_cluster
 from tests.support.client.streaming import client_of, decided, each, failing, until
 from watchword import nearness
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 from watchword.v1.authentication_pb2 import VerifyResponse
 from watchword.v1.challenges_pb2 import Challenge
 from watchword.v1.cluster_pb2 import GetStatusResponse, LocationStatus, NodeStatus
@@ -58,7 +58,7 @@ async def goes_to(node, caller):
 
 
 def front_end_of(cluster):
-    return Client(cluster.profile(), prefer_leader=True, random=lambda: 0.0)
+    return InternalClient(cluster.profile(), prefer_leader=True, random=lambda: 0.0)
 
 
 def test_a_location_is_as_near_as_its_nearest_node():

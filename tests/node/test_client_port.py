@@ -27,7 +27,7 @@ from tests.node.credentials import TestCluster
 from tests.support.node.shown_certificate import until_shown
 from tests.support.services.certificates import CLUSTER_ID
 from tests.support.services.direct_node import DirectNode
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 from watchword.profile import Profile
 from watchword.v1 import backup_pb2_grpc, events_pb2_grpc
 
@@ -113,13 +113,13 @@ async def test_no_call_of_the_client_library_fails_while_the_certificate_changes
     over, answered = asyncio.Event(), [0] * CALLERS
 
     async def sign_in(number: int) -> None:
-        client = Client(profile)
+        client = InternalClient(profile)
         while not over.is_set():
             assert not (await client.verify("nobody", "123456")).accepted
             answered[number] += 1
             if number % 2:
                 await client.close()
-                client = Client(profile)
+                client = InternalClient(profile)
         await client.close()
 
     async with asyncio.TaskGroup() as callers:

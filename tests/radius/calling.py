@@ -22,7 +22,7 @@ from tests.support.end_to_end.running import Cluster
 from tests.support.radius.in_process import Running, serving
 from tests.support.radius.serving import frontend
 from tests.support.voice.calling import short_prompts, until
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 from watchword.profile import load_profile
 from watchword.v1.administration_pb2 import ROLE_CALLER
 from watchword.v1.errands_pb2 import Errand
@@ -48,7 +48,7 @@ class Office:
 
     cluster: Cluster
     directory: Path
-    operator: Client
+    operator: InternalClient
     rung: list[str] = field(default_factory=list)
     texts: dict[str, str] = field(default_factory=dict)
 
@@ -64,13 +64,13 @@ class Office:
         return self.texts.pop(NUMBERS + phone)
 
     @asynccontextmanager
-    async def app(self, name: str) -> AsyncIterator[tuple[Phone, Client]]:
+    async def app(self, name: str) -> AsyncIterator[tuple[Phone, InternalClient]]:
         """Somebody's phone with the app, and the connection of its server."""
         address = "https://app.example.org"
         await self.operator.set_settings(Settings(passkey_domain="example.org", app_address=address))
         await self.operator.add_user(name)
         code = (await self.operator.issue_activation(name)).code
-        async with Client(load_profile(self.directory / "client.toml"), timeout_s=20.0) as relay:
+        async with InternalClient(load_profile(self.directory / "client.toml"), timeout_s=20.0) as relay:
             phone = Phone(address)
             await phone.activate(relay, code)
             yield phone, relay
@@ -84,7 +84,7 @@ class Office:
         profile = load_profile(self.directory / "client.toml")
         used = profile if node is None else profile.at(self.cluster.profile.endpoints[node - 1])
         async with (
-            Client(used, timeout_s=20.0) as client,
+            InternalClient(used, timeout_s=20.0) as client,
             serving(self.directory, options, WatchwordCluster(client, client.stream())) as running,
         ):
             yield running
@@ -114,7 +114,7 @@ async def office(directory: Path) -> AsyncIterator[Office]:
         async def text(errand: Errand, _report: Report) -> None:
             found.texts[errand.to] = errand.text_code
 
-        texting = await stack.enter_async_context(Client(load_profile(directory / "client" / "client.toml")))
+        texting = await stack.enter_async_context(InternalClient(load_profile(directory / "client" / "client.toml")))
         tasks = [
             asyncio.ensure_future(run(load_configuration(voice), LOG)),
             asyncio.ensure_future(serve_jobs(texting, "texts", text, LOG)),

@@ -35,9 +35,9 @@ from tests.support.radius.asking import (
 from tests.support.radius.freeradius import ANSWER, CLASSES, PASSWORD, RECEIVE_KEY, SEND_KEY, FreeRadius, radclient
 from tests.support.radius.in_process import client, serving
 from tests.support.radius.serving import RadiusServers, frontend
-from watchword.client import Client
 from watchword.errors import NotAllowed
 from watchword.gateway_exemptions import EnrollmentStatus
+from watchword.internal_client import InternalClient
 from watchword.profile import load_profile
 from watchword.v1.administration_pb2 import ROLE_AUDITOR, ROLE_EXEMPTIONS, ROLE_FRONTEND, Role
 from watchword.v1.people_pb2 import Person, PersonChange
@@ -185,14 +185,14 @@ async def test_the_commands_of_the_manual(site: Site, tmp_path: Path) -> None:
 
 
 @asynccontextmanager
-async def certificate(site: Site, directory: Path, *roles: Role.ValueType) -> AsyncIterator[Client]:
+async def certificate(site: Site, directory: Path, *roles: Role.ValueType) -> AsyncIterator[InternalClient]:
     """A client with a new certificate for a front end that has these further roles."""
     name = f"radius-{secrets.token_hex(4)}"
     async with site.cluster.client(timeout_s=20.0) as operator:
         with stage_client_files(directory / name, name) as made:
             answer = await operator.add_client(name, [ROLE_FRONTEND, *roles], made.request)
             made.finish(answer.certificate_chain, answer.root_certificate, site.cluster.profile.endpoints)
-    async with Client(load_profile(directory / name / "client.toml"), timeout_s=20.0) as added:
+    async with InternalClient(load_profile(directory / name / "client.toml"), timeout_s=20.0) as added:
         yield added
 
 

@@ -1,8 +1,9 @@
-"""Prints, as JSON, what programs rely on in a release: `python -P describe.py DIRECTORY`.
+"""Prints, as JSON, what programs rely on in a release: `python -P describe.py DIRECTORY [CALL...]`.
 
 It reads the packages in DIRECTORY: commands with their options, messages and services of `watchword.v1`, the client
 library's signatures, and the stable upper-case words of the server's answers. From 0.3.0 on, it also reads exit
 codes and the names of events. Internal calls are left out, with their messages and the client's methods for them.
+Each CALL counts as internal too.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ from pathlib import Path
 from typing import Any
 
 REASON = re.compile(r"[A-Z][A-Z0-9]*(_[A-Z0-9]+)+")
-INTERNAL = re.compile(r"^service (\w+)|// Internal:.*\n(?: *//.*\n)* *rpc (\w+)", re.MULTILINE)
+INTERNAL = re.compile(r"(// Internal:.*\n(?: *//.*\n)*)? *(service|rpc) (\w+) ?[({]")
 CLIENT = {f"watchword.{name}" for name in ("blocking", "client", "coalesce", "errors", "profile", "verification")}
 
 
@@ -52,12 +53,14 @@ def commands() -> dict[str, Any]:
 
 def internal_calls(directory: Path) -> set[str]:
     """The full names of the calls that the .proto files mark as internal."""
-    found, service = set(), ""
+    found = set()
     for file in directory.glob("proto/watchword/v1/*.proto"):
-        for match in INTERNAL.finditer(file.read_text()):
-            service = match[1] or service
-            if match[2]:
-                found.add(f"watchword.v1.{service}.{match[2]}")
+        for mark, kind, name in INTERNAL.findall(file.read_text()):
+            if kind == "service":
+                service = name
+                service_mark = mark
+            elif mark or service_mark:
+                found.add(f"watchword.v1.{service}.{name}")
     return found
 
 
@@ -167,7 +170,7 @@ if __name__ == "__main__":
     sys.path.insert(0, str(directory))
     contract = {
         "commands": commands(),
-        "messages": messages(internal_calls(directory)),
+        "messages": messages(internal_calls(directory) | {*sys.argv[2:]}),
         "client": client(),
         "reasons": reasons(directory),
     }

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import inspect
 import json
+import re
 import subprocess
 import sys
 from functools import cache
@@ -11,7 +13,10 @@ from typing import Any
 
 import pytest
 
+from tests.released.describe import internal_calls
 from tests.released.releases import COMMAND_VERSIONS, missing, old_program
+from watchword.client import Client
+from watchword.internal_client import InternalClient
 
 pytestmark = pytest.mark.timeout(600)  # a whole program is compiled, which takes long on a busy machine
 
@@ -29,11 +34,13 @@ ENDED = {
     ".watchword.v1.ReplaceRulesResponse.tightened",
     ".Web programs: decode_twice_not_set",
 }
+# The services that the open release makes internal, but for the calls of the HTTP API. A release empties this.
+MADE_INTERNAL = ("App", "Console", "Errands", "SelfService", "Site", "StoreApp")
 
 
 @cache
-def described(directory: Path) -> dict[str, Any]:
-    done = subprocess.run([*DESCRIBE, str(directory)], capture_output=True, check=True, text=True)
+def described(directory: Path, *withdrawn: str) -> dict[str, Any]:
+    done = subprocess.run([*DESCRIBE, str(directory), *withdrawn], capture_output=True, check=True, text=True)
     contract: dict[str, Any] = json.loads(done.stdout)
     return contract
 
@@ -42,7 +49,8 @@ def described(directory: Path) -> dict[str, Any]:
 def contracts(tmp_path_factory: pytest.TempPathFactory, version: str) -> tuple[dict[str, Any], dict[str, Any]]:
     program = tmp_path_factory.mktemp("release") / "program"
     old_program(version, program)
-    return described(program), described(ROOT)
+    withdrawn = [call for call in internal_calls(ROOT) if call.split(".")[2] in MADE_INTERNAL]
+    return described(program, *withdrawn), described(ROOT)
 
 
 def test_what_a_program_uses_of_a_release_is_still_there(contracts: tuple[dict[str, Any], dict[str, Any]]) -> None:
@@ -50,8 +58,10 @@ def test_what_a_program_uses_of_a_release_is_still_there(contracts: tuple[dict[s
     assert {part: len(content) > 50 for part, content in old.items()} == dict.fromkeys(old, True)
     assert set(missing(old["commands"], new["commands"])) <= ENDED
     assert set(missing(old["messages"], new["messages"])) <= ENDED
-    assert old["client"].keys() - new["client"].keys() == set()
-    assert [each for each in missing(old["client"], new["client"]) if not each.endswith(BECAME_OPTIONAL)] == []
+    moved = set(dir(InternalClient)) - set(dir(Client))
+    client = {name: each for name, each in old["client"].items() if name.rpartition("Client.")[2] not in moved}
+    assert client.keys() - new["client"].keys() == set()
+    assert [each for each in missing(client, new["client"]) if not each.endswith(BECAME_OPTIONAL)] == []
     assert set(old["reasons"]) - set(new["reasons"]) == set()
 
 
@@ -62,7 +72,7 @@ def test_a_new_call_is_declared_as_public_or_internal(contracts, version: str) -
     if version == [*COMMAND_VERSIONS][-1]:
         added = {name.removeprefix("watchword.v1.") for name in calls - old["messages"].keys()}
         assert added == NEW_PUBLIC_CALLS, (
-            'if only Watchword uses a call, begin its comment and the docstring of its method with "Internal:"; '
+            'if only Watchword uses a call, begin its comment with "Internal:", and give InternalClient its method; '
             "otherwise add it to NEW_PUBLIC_CALLS, which is emptied at each release"
         )
 
@@ -73,6 +83,23 @@ def test_an_internal_call_is_not_part_of_the_promise() -> None:
     names = [*promised["messages"], *promised["client"]]
     assert [name for name in names if "ReportAccounts" in name or name.endswith(".report_accounts")] == []
     assert {"watchword.v1.Administration.SetLocal", "watchword.client.Client.set_local"} <= {*names}
+
+
+def test_the_calls_of_our_own_programs_are_internal_unless_the_http_api_offers_them() -> None:
+    promised = described(ROOT)["messages"]
+    services = ("App", "Console", "Errands", "SelfService", "Site", "StoreApp")
+    calls = {name for name, value in promised.items() if isinstance(value, list) and len(value) == 2}
+    assert {name for name in calls if name.split(".")[2] in services} == {
+        f"watchword.v1.Console.{name}" for name in ("FindPeople", "ListGroups", "ListSignIns", "GetReport")
+    }
+
+
+def test_the_internal_client_adds_only_internal_calls() -> None:
+    """So no method of a public call has left `Client` with them."""
+    internal = internal_calls(ROOT) | {"watchword.v1.Rules.PutRulesPart"}  # with which the console sends a logo
+    for name in set(dir(InternalClient)) - set(dir(Client)):
+        used = re.findall(r"stubs\.(\w+)\.([A-Z]\w+)", inspect.getsource(getattr(InternalClient, name)))
+        assert {f"watchword.v1.{service.title().replace('_', '')}.{call}" for service, call in used} <= internal, name
 
 
 def test_new_parameters_may_be_left_out(contracts: tuple[dict[str, Any], dict[str, Any]]) -> None:

@@ -33,7 +33,7 @@ from tests.released.releases import (
 from tests.support.end_to_end.running import Process, code, wait_for
 from tests.support.long import long_except
 from tools.cluster.settings import settings_document
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 from watchword.profile import load_profile
 
 pytestmark = pytest.mark.timeout(600)  # these tests wait for each other, and start many processes
@@ -240,7 +240,7 @@ def test_a_released_backup_folder_is_restored_with_its_archive(
 
 async def decisions(stored: StoredCluster) -> dict[str, dict[str, str]]:
     """By application, and then by the action and its rule, the users for whom that rule decides."""
-    async with Client(load_profile(Path(stored.environment["WATCHWORD_PROFILE"])), timeout_s=30) as client:
+    async with InternalClient(load_profile(Path(stored.environment["WATCHWORD_PROFILE"])), timeout_s=30) as client:
         while (await client.get_status()).command_version < VERSION:  # noqa: ASYNC110 - nothing announces it
             await asyncio.sleep(0.1)
         rules = tomllib.loads((await client.get_rules()).file.decode())["rules"]

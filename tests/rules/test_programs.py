@@ -37,7 +37,7 @@ from tests.support.state.fixtures import reloaded
 from watchword import errors
 from watchword.access import AccessContext
 from watchword.api_keys import ADDRESS_METADATA, KEY_METADATA
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 from watchword.profile import load_profile
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import challenges_pb2 as challenges
@@ -375,7 +375,7 @@ async def answer(org: Organization, capsys: pytest.CaptureFixture[str], *words: 
 
 
 async def is_accepted(org: Organization, profile: str) -> str:
-    async with Client(load_profile(Path(profile))) as client:
+    async with InternalClient(load_profile(Path(profile))) as client:
         return await reason(client.verify("anna", org.code("anna")))
 
 

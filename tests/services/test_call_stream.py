@@ -24,8 +24,8 @@ from tests.support.client.streaming import decided
 from tests.support.services.certificates import client_uri
 from tests.support.services.running_server import Services, field_of, run_server
 from watchword import batching, call_stream, errors, verify_stream
-from watchword.client import Client
 from watchword.failover import FailoverPolicy
+from watchword.internal_client import InternalClient
 from watchword.profile import load_profile
 from watchword.v1.administration_pb2_grpc import AdministrationServicer
 from watchword.v1.authentication_pb2 import VerifyRequest, VerifyResponse, VerifyResults
@@ -96,7 +96,7 @@ def client_of(authority, tmp_path):
         profile = load_profile(write_profile(tmp_path, authority, addresses, authority.leaf(client_uri(name))))
         # A hedged attempt would open a second stream, and hide what happens on the first.
         policy = FailoverPolicy(attempt_s_max=attempt_s, hedge_s=60.0)
-        return Client(profile, timeout_s=30, policy=policy, random=lambda: 0.0)
+        return InternalClient(profile, timeout_s=30, policy=policy, random=lambda: 0.0)
 
     return client
 
@@ -272,7 +272,7 @@ async def test_an_invalid_message_ends_the_stream(node, numbers, field):
 SEVERAL_LOOPS = """
 import asyncio, sys
 from pathlib import Path
-from watchword.client import Client
+from watchword.internal_client import Client
 from watchword.profile import load_profile
 
 async def sign_in():

@@ -12,7 +12,7 @@ from agent.machine.host import AGENT, NODE
 from tests.support.end_to_end.running import wait_for
 from tests.support.setup.gateway import CODES, add_bob, is_accepted, with_gateway
 from tools.install import draft
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 from watchword.profile import load_profile
 from watchword.v1.console_pb2 import ListSignInsRequest
 
@@ -225,7 +225,7 @@ def test_leave_warns_of_the_last_audit_trail_until_its_printed_step_is_done(new_
     assert (left.code, "warning" in left.stderr) == (0, False), left.stderr
 
     async def as_in_the_console():
-        async with Client(load_profile(new.profile)) as client:
+        async with InternalClient(load_profile(new.profile)) as client:
             return await client.list_sign_ins(ListSignInsRequest(user_id="bob"))
 
     page = asyncio.run(as_in_the_console())

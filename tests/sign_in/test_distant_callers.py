@@ -15,8 +15,8 @@ from tests.support.sign_in.browser import Tab
 from tests.support.sign_in.company import company
 from tests.support.sign_in.paths import gateway_of, provider_of
 from tools.main import run
-from watchword.client import Client
 from watchword.errors import NoQuorum
+from watchword.internal_client import InternalClient
 from watchword.methods import APP, CALL, CODE
 from watchword.profile import load_profile
 from watchword.v1.administration_pb2 import ROLE_HELPDESK, ROLE_PROGRAM, ROLE_UNSPECIFIED
@@ -87,7 +87,7 @@ async def confirm_late(attempt, waits, link, waiting):
 @pytest.mark.parametrize("timeout_s", [0, 2.5], ids=["one look", "a last short call"])
 async def test_the_library_reports_an_open_challenge(firm, link, role, timeout_s):
     attempt = await attempt_by(firm, CALL)
-    async with Client(await profile_of(firm, role)) as client:
+    async with InternalClient(await profile_of(firm, role)) as client:
         begun = await client.begin(attempt.name, bytes(16))
         link.delay_s = ROUND_TRIP_S
         assert (await client.await_(begun.challenge_id, timeout_s=timeout_s)).decision == "PENDING"
@@ -109,7 +109,7 @@ async def test_a_plain_grpc_client_gets_the_answer_before_its_deadline(firm, lin
 
 async def test_a_near_caller_does_not_poll_busily(firm, waits):
     attempt = await attempt_by(firm, CALL)
-    async with Client(load_profile(firm.org.profile("frontend"))) as client:
+    async with InternalClient(load_profile(firm.org.profile("frontend"))) as client:
         begun = await client.begin(attempt.name, bytes(16))
         await client.await_(begun.challenge_id, timeout_s=0)
         await client.await_(begun.challenge_id, timeout_s=1.5)
@@ -120,8 +120,8 @@ async def test_a_near_caller_does_not_poll_busily(firm, waits):
 async def test_only_a_program_is_told_that_its_node_has_no_quorum(firm):
     """Some gateways admit users during an outage, so they must not hear of one while a user's phone rings."""
     async with (
-        Client(await profile_of(firm, "frontend")) as gateway,
-        Client(await profile_of(firm, "program")) as program,
+        InternalClient(await profile_of(firm, "frontend")) as gateway,
+        InternalClient(await profile_of(firm, "program")) as program,
     ):
         at_gateway = await gateway.begin((await firm.hire(CALL)).user, bytes(16))
         at_program = await program.begin((await firm.hire(CALL)).user, bytes(16))
@@ -206,7 +206,7 @@ async def test_the_command_waits_for_the_phone(firm, link, waits):
 
 async def test_the_apps_server_learns_that_no_request_has_come(firm, link):
     attempt = await attempt_by(firm, APP)
-    async with Client(load_profile(firm.org.profile("relay"))) as relay:
+    async with InternalClient(load_profile(firm.org.profile("relay"))) as relay:
         await relay.get_questions(attempt.person.app.visit)
         link.delay_s = ROUND_TRIP_S
         assert not (await relay.get_questions(attempt.person.app.visit, (), timeout_s=2.5)).questions

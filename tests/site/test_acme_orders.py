@@ -29,8 +29,8 @@ from tools.install.ask_services import _ask_acme
 from tools.install.dialog import Dialog
 from tools.install.draft import Draft
 from tools.output import Output
-from watchword.client import Client
 from watchword.errors import InvalidArgument
+from watchword.internal_client import InternalClient
 from watchword.profile import load_profile
 from watchword.v1.site_pb2 import SiteProgress
 
@@ -146,7 +146,7 @@ async def test_setup_asks_for_the_binding_that_the_ca_requires(tmp_path, monkeyp
 @pytest.mark.long
 def test_the_certificate_arrives_when_the_machine_that_the_ca_asks_has_started(tmp_path):
     async def web_machines():
-        async with Client(load_profile(profile_path(first.agent_directory))) as client:
+        async with InternalClient(load_profile(profile_path(first.agent_directory))) as client:
             return (await client.follow_site()).web_machines
 
     program("haproxy", "haproxy")

@@ -28,7 +28,7 @@ from tests.support.web.graph import SECRET, Graph
 from tools.main import run
 from tools.site import changes
 from tools.web import entra_bindings
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 from watchword.profile import load_profile
 
 ENTRIES = [
@@ -171,7 +171,7 @@ client_id = "{CLIENT}"
     assert await bind("jan@example.org") == 1, "a secret with unknown contents was replaced"
     await changes.activate(org.operator, site + option, 1)
     assert await bind("kim@example.org") == 0
-    async with Client(load_profile(profile_path(hosts.this_host().agent))) as agent:
+    async with InternalClient(load_profile(profile_path(hosts.this_host().agent))) as agent:
         delivered = str(plans.plans_of(await agent.deliver_site(), MachineOptions(), hosts.this_host().agent)[0].files)
     assert [name for name in ("ida", "jan", "kim") if f"{TENANT},id-{name}@" in delivered] == ["ida", "kim"]
 

@@ -18,7 +18,7 @@ from tests.support.end_to_end.fixtures import start
 from tests.support.end_to_end.running import Cluster
 from tests.support.web.in_process import BASE, web
 from watchword.challenge import Challenge
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 from watchword.profile import load_profile
 from watchword.v1 import settings_pb2
 from watchword.v1.administration_pb2 import ROLE_RELAY
@@ -33,7 +33,7 @@ class Place:
     def __init__(self, cluster: Cluster, directory: Path) -> None:
         self.cluster, self.directory = cluster, directory
         self.http: dict[int, httpx.AsyncClient] = {}
-        self.relays: list[Client] = []
+        self.relays: list[InternalClient] = []
 
     async def prepare(self) -> None:
         async with self.cluster.client() as client:
@@ -41,7 +41,7 @@ class Place:
             endpoints = self.cluster.profile.endpoints
             profile = load_profile(await ensure_client(client, endpoints, self.directory, "app", [ROLE_RELAY]))
         for number, endpoint in enumerate(profile.endpoints, 1):
-            relay: Any = Client(profile.at(endpoint), timeout_s=20)
+            relay: Any = InternalClient(profile.at(endpoint), timeout_s=20)
             self.relays.append(relay)
             site = web(self.directory, "[app]\nstore_app = true\n", relay)
             self.http[number] = httpx.AsyncClient(transport=httpx.ASGITransport(site.client.app))

@@ -14,8 +14,8 @@ from tests.support.client.fake_cluster import FakeCluster
 from tests.support.node.backups import new_ring
 from tools.backup import creation
 from tools.main import run
-from watchword.client import Client
 from watchword.errors import InvalidArgument
+from watchword.internal_client import InternalClient
 from watchword.v1 import keys_pb2 as keys
 
 KEK, OTHER = new_ring().kek, new_ring(5).kek
@@ -50,7 +50,7 @@ def test_a_recipient_s_key_or_the_cluster_s_key_is_enough(fake_cluster: FakeClus
     recovery = new_recovery_key(bytes_of)
 
     async def check() -> None:
-        async with Client(fake_cluster.profile()) as client:
+        async with InternalClient(fake_cluster.profile()) as client:
             await creation.check_keys(client, OpeningKeys((KEK,)))
             await creation.check_keys(client, OpeningKeys((recovery,)))  # it may be one of the site's
             with pytest.raises(InvalidArgument):

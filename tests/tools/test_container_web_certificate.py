@@ -109,7 +109,7 @@ class Cluster:
 def cluster(monkeypatch):
     made = Cluster()
     monkeypatch.setattr(web_certificate, "load_profile", lambda _path: None)
-    monkeypatch.setattr(web_certificate, "Client", lambda _profile: contextlib.nullcontext(made))
+    monkeypatch.setattr(web_certificate, "InternalClient", lambda _profile: contextlib.nullcontext(made))
     return made
 
 

@@ -23,8 +23,8 @@ from watchword.errors import FailedPrecondition, InvalidArgument, NoQuorum, NotF
 if TYPE_CHECKING:
     from tools.cluster.history import Found, Read
     from tools.restore.restore_keys import RestoreKeys
-    from watchword.client import Client
     from watchword.event_follower import EventPosition
+    from watchword.internal_client import InternalClient
     from watchword.v1 import events_pb2
 
 LINES = 20
@@ -144,7 +144,7 @@ async def tail(
     return ExitCode.OK
 
 
-async def _follow(session: Session, client: "Client", position: "EventPosition") -> None:
+async def _follow(session: Session, client: "InternalClient", position: "EventPosition") -> None:
     """Print the events after a position, from any node that is current. Without a quorum, wait for one."""
     from watchword.event_follower import EventFollower
     from watchword.v1.events_pb2 import EventGap
@@ -357,7 +357,9 @@ def _print_narrow(session: Session, rows: list[tuple[str, ...]]) -> None:
         print(wrapper.fill("  ".join(map(one_line, filter(None, (*cells, source and f"({source})"))))))
 
 
-async def search_with_warnings(client: "Client", request: "events_pb2.ReadEventsRequest", read: "Read") -> "Found":
+async def search_with_warnings(
+    client: "InternalClient", request: "events_pb2.ReadEventsRequest", read: "Read"
+) -> "Found":
     """Search the nodes' trails, and add warnings if nothing is found.
 
     The texts are first taken as they are: the trail also has names that no user has, and addresses of other forms.

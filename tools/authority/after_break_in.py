@@ -7,8 +7,8 @@ from frontends.site.cleaning import clean_site_file
 from tools.output import Output
 from tools.prompt import ask_to_confirm, is_interactive
 from tools.site import changes
-from watchword.client import Client
 from watchword.errors import FailedPrecondition, InvalidArgument
+from watchword.internal_client import InternalClient
 
 _STOPPING: Final = (
     "A break-in is on record, so the last step also removes what the thief may have planted:",
@@ -30,12 +30,12 @@ async def announce(output: Output, *, yes: bool) -> bool:
     return ask_to_confirm("Is the new key-encryption key stored away from the machines?", yes or not is_interactive())
 
 
-async def clean_revisions(client: Client) -> dict[int, bytes]:
+async def clean_revisions(client: InternalClient) -> dict[int, bytes]:
     history = (await client.get_site()).history
     return {each.number: clean_site_file((await client.get_site(each.number)).file) for each in history}
 
 
-async def resume_site(client: Client, output: Output) -> None:
+async def resume_site(client: InternalClient, output: Output) -> None:
     """Derive anew what each service may read, and ask for a backup that the next kit opens."""
     present = await client.get_site()
     try:

@@ -32,9 +32,9 @@ from tools.output import ExitCode
 from tools.prompt import ask_to_confirm, is_interactive
 from tools.session import Session
 from tools.times import now_ms
-from watchword.client import Client
 from watchword.credentials import load_credentials
 from watchword.errors import FailedPrecondition, InvalidArgument, Unavailable
+from watchword.internal_client import InternalClient
 from watchword.v1.authority_pb2 import AuthorityStep, CertificateHolder, GetAuthorityResponse
 
 KEY_FILE: Final = "next-authority.key"
@@ -160,7 +160,7 @@ def sign_certificates(key: IssuingKey, holder: CertificateHolder) -> list[bytes]
 
 
 class _Run:
-    def __init__(self, session: Session, client: Client, key: IssuingKey, asked: Asked) -> None:
+    def __init__(self, session: Session, client: InternalClient, key: IssuingKey, asked: Asked) -> None:
         self._output = session.output
         self._profile = session.profile()
         self._client = client
@@ -280,12 +280,12 @@ class _Run:
         nodes = self._holders_of_kind("node")
         retired = set()
         for node in nodes:
-            async with Client(self._profile.at(node.address), credentials=credentials, timeout_s=3) as client:
+            async with InternalClient(self._profile.at(node.address), credentials=credentials, timeout_s=3) as client:
                 with suppress(Unavailable):
                     said = await client.get_authority(with_holders=True)
                     if said.node == node.holder and roots_in(said.node_roots) == roots_in(self._root):
                         retired.add(node.holder)
-        async with Client(self._profile, credentials=credentials) as client:
+        async with InternalClient(self._profile, credentials=credentials) as client:
             # A node may have been added while the others were asked.
             self.status = await client.get_authority(with_holders=True)
             if waiting := [

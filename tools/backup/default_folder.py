@@ -14,8 +14,8 @@ from datastore.folder_owner import is_folder
 from frontends.site import reading
 from tools.backup.listing import list_backups
 from tools.session import Session
-from watchword.client import Client
 from watchword.errors import InvalidArgument, WatchwordError
+from watchword.internal_client import InternalClient
 from watchword.problems import current_statuses
 from watchword.v1.cluster_pb2 import GetStatusResponse
 
@@ -41,12 +41,12 @@ async def find_site_folder(session: Session, endpoint: str | None = None) -> Pat
         return await choose_mounted(await list_site_folders(client, await statuses_of(client)))
 
 
-async def statuses_of(client: Client) -> list[GetStatusResponse]:
+async def statuses_of(client: InternalClient) -> list[GetStatusResponse]:
     """Return the statuses of the nodes that answer. Raises WatchwordError if none does."""
     return [*current_statuses(await client.get_statuses()).values()] or [await client.get_status()]
 
 
-async def list_site_folders(client: Client, statuses: Sequence[GetStatusResponse]) -> list[Path]:
+async def list_site_folders(client: InternalClient, statuses: Sequence[GetStatusResponse]) -> list[Path]:
     """List the folders that the nodes use, a shared one first, or else the one that the site file names.
 
     A node knows its folder even without a quorum, and also if its own file names it. One of release 0.10.0 tells it
@@ -60,7 +60,7 @@ async def list_site_folders(client: Client, statuses: Sequence[GetStatusResponse
     return [Path(named)] if named and isinstance(named, str) else []
 
 
-async def read_backups_table(client: Client) -> dict[str, object]:
+async def read_backups_table(client: InternalClient) -> dict[str, object]:
     table = reading.parse_site_file((await client.get_site()).file).get("backups")
     return table if isinstance(table, dict) else {}
 

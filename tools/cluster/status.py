@@ -344,15 +344,15 @@ async def ask_when_led(session: Session) -> "dict[str, Answer]":
 async def ask(session: Session) -> "dict[str, Answer]":
     """Get the status from each endpoint in the profile, and from any other nodes that respond."""
     from tools.cluster.view import not_asked
-    from watchword.client import Client
+    from watchword.internal_client import InternalClient
 
     profile = session.profile()
-    async with Client(profile) as client:
+    async with InternalClient(profile) as client:
         answers: dict[str, Answer] = dict(await client.get_statuses())
     further = not_asked(answers)
     if not further:
         return answers
-    async with Client(replace(profile, endpoints=further), timeout_s=FURTHER_S) as client:
+    async with InternalClient(replace(profile, endpoints=further), timeout_s=FURTHER_S) as client:
         found = await client.get_statuses()
     for endpoint, answer in found.items():
         if isinstance(answer, WatchwordError):

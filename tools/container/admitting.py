@@ -17,8 +17,8 @@ from tools.container.layout import node_options
 from tools.container.peers import Question
 from tools.nodes.joining import ask_to_join
 from watchword import join_token
-from watchword.client import Client
 from watchword.errors import FailedPrecondition, NoQuorum, NotFound, Unavailable
+from watchword.internal_client import InternalClient
 from watchword.profile import load_profile
 from watchword.v1.cluster_pb2 import NODE_ROLE_LEADER, NODE_ROLE_UNREACHABLE, GetStatusResponse
 from watchword.v1.members_pb2 import JoinResponse
@@ -71,7 +71,10 @@ class Admitting:
         peer = listed_peer(self._layout, question)
         if self._busy.locked() or not self._layout.operator.exists():
             raise Unavailable(f"{self._layout.own.host} is busy, or its node does not serve")
-        async with self._busy, Client(load_profile(self._layout.operator / PROFILE), timeout_s=CALL_S) as client:
+        async with (
+            self._busy,
+            InternalClient(load_profile(self._layout.operator / PROFILE), timeout_s=CALL_S) as client,
+        ):
             answers = (await client.get_statuses(timeout_s=STATUS_S)).values()
             former = member_to_replace((each for each in answers if not isinstance(each, Exception)), name_of(peer))
             if (await client.get_keys()).kek_id != self._kek_id:

@@ -22,8 +22,8 @@ from datastore.errors import DatastoreError
 from tools.container.web_certificate import WebCertificate
 from tools.nodes.node_operator import write_operator_profile
 from tools.output import reason_of
-from watchword.client import Client
 from watchword.errors import WatchwordError
+from watchword.internal_client import InternalClient
 from watchword.profile import load_profile
 
 RETRY_S: Final = 1.0
@@ -88,7 +88,7 @@ class Duties:
     async def _turn_backups_on(self, profile: Path) -> None:
         if (mark := self._layout.agent / NEW_SITE).exists() and (volume := self._layout.backups):
             mark.write_text(tomli_w.dumps({"backups": {"directory": f"{volume}/watchword"}}))
-            async with Client(load_profile(profile)) as client:
+            async with InternalClient(load_profile(profile)) as client:
                 if not (await client.get_site()).revision:
                     async with _child("site", "apply", str(mark), "--json", "--profile", str(profile)) as applying:
                         await applying.wait()  # if it fails, `status` says that the backups are off
@@ -109,7 +109,7 @@ class Duties:
             mark.touch()
         if not is_drill_due(datetime.fromtimestamp(mark.stat().st_mtime).astimezone(), datetime.now().astimezone()):
             return
-        async with Client(load_profile(self._host.profile).at(str(self._layout.own))) as client:
+        async with InternalClient(load_profile(self._host.profile).at(str(self._layout.own))) as client:
             status = await client.get_status()
         if status.quorum and status.node.archive.HasField("backup_index"):
             mark.touch()

@@ -25,8 +25,8 @@ from cluster.state.site.records import TURN
 from datastore.errors import DatastoreError
 from datastore.private_files import replace_file
 from tools.container.tls_folder import check_pair, read_pair
-from watchword.client import Client
 from watchword.errors import Unavailable, WatchwordError
+from watchword.internal_client import InternalClient
 from watchword.profile import load_profile
 from watchword.v1.site_pb2 import SecretSummary
 
@@ -72,7 +72,7 @@ class WebCertificate:
         try:
             pair = await asyncio.to_thread(read_pair, self._folder)
             check_pair(pair, datetime.now(UTC))
-            async with Client(load_profile(self._host.profile)) as client:
+            async with InternalClient(load_profile(self._host.profile)) as client:
                 await self._store_changed(client, {CERTIFICATE_SECRET: pair.chain, KEY_SECRET: pair.key})
         except Unavailable:
             return  # the node logs why it doesn't answer
@@ -83,7 +83,7 @@ class WebCertificate:
         else:
             self._logged_problem = ""
 
-    async def _store_changed(self, client: Client, values: Mapping[str, bytes]) -> None:
+    async def _store_changed(self, client: InternalClient, values: Mapping[str, bytes]) -> None:
         stored = await _list_secrets(client, values)
         changed = [
             name
@@ -104,7 +104,7 @@ class WebCertificate:
         replace_file(self._receipts_file, msgspec.json.encode(self._receipts))
 
 
-async def _list_secrets(client: Client, values: Mapping[str, bytes]) -> dict[str, SecretSummary]:
+async def _list_secrets(client: InternalClient, values: Mapping[str, bytes]) -> dict[str, SecretSummary]:
     """Return the summaries of these secrets. A missing one has version 0."""
     existing = {secret.name: secret for secret in await client.list_secrets()}
     return {name: existing.get(name, SecretSummary()) for name in values}
@@ -116,7 +116,7 @@ async def _keeping_agents_waiting(layout: Layout) -> AsyncIterator[None]:
 
     Such an attempt would stop nothing, but it would be reported as a failed change. Only an agent can have the turn.
     """
-    async with Client(load_profile(profile_path(layout.agent))) as agent, hold_lease(agent, TURN, TURN_WAIT_S):
+    async with InternalClient(load_profile(profile_path(layout.agent))) as agent, hold_lease(agent, TURN, TURN_WAIT_S):
         yield
 
 

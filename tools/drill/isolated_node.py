@@ -22,9 +22,9 @@ from datastore.keys import key_text, new_kek
 from tools.drill.cleanup import defer_signals, run_interruptibly
 from tools.drill.steps import RestoreDiffers
 from tools.long_work import showing_node_progress
-from watchword.client import Client
 from watchword.credentials import Credentials
 from watchword.errors import WatchwordError
+from watchword.internal_client import InternalClient
 from watchword.profile import Profile
 
 NAME = "drill"
@@ -93,10 +93,10 @@ class IsolatedNode:
         text = self._output.read_bytes()[-OUTPUT_TAIL_BYTES:].decode(errors="replace").strip()
         return text.splitlines()[-1] if text else "it printed nothing"
 
-    def client(self, credentials: Credentials) -> Client:
+    def client(self, credentials: Credentials) -> InternalClient:
         """Return a client that does not record the incarnation, since this one exists only during the drill."""
         unused = self._directory / "unused"
-        return Client(Profile((str(self._node.client),), unused, unused, unused), credentials=credentials)
+        return InternalClient(Profile((str(self._node.client),), unused, unused, unused), credentials=credentials)
 
     def stop(self) -> None:
         """Stop the node. Raises RestoreDiffers if it had to be killed, or exited with an error."""
@@ -116,6 +116,6 @@ class IsolatedNode:
             raise RestoreDiffers(f"the restored node ended with exit code {code}: {self._last_line}")
 
 
-async def _is_serving(client: Client) -> bool:
+async def _is_serving(client: InternalClient) -> bool:
     answers = (await client.get_statuses()).values()
     return all(not isinstance(answer, WatchwordError) and answer.node.serving for answer in answers)

@@ -23,8 +23,8 @@ from tools.output import Output
 from tools.restore.preparation import SCHEDULES_MAX, Purpose, prepare
 from tools.restore.request import RestoreRequest
 from tools.times import duration
-from watchword.client import Client
 from watchword.errors import FailedPrecondition
+from watchword.internal_client import InternalClient
 from watchword.v1.cluster_pb2 import GetStatusResponse, Incarnation
 
 UPLOAD_MS_MAX: Final = 120_000  # off-site copies lag behind the folder, however short the backup interval is
@@ -59,7 +59,7 @@ async def is_other_folder(source: Path | None, site_folders: Collection[Path]) -
     return await asyncio.to_thread(lambda: os.path.realpath(source) not in map(os.path.realpath, site_folders))
 
 
-async def check_own_history(client: Client) -> None:
+async def check_own_history(client: InternalClient) -> None:
     """Raise RestoreDiffers if the cluster was reverted: its copies can be restored, but aren't the running one's."""
     if any(each.name == AHEAD for each in await client.list_problems()):
         raise RestoreDiffers(

@@ -38,8 +38,8 @@ from tools.session import Session
 from tools.site.reviews import changes_document
 from tools.times import moment
 from watchword import join_token
-from watchword.client import Client
 from watchword.errors import FailedPrecondition, InvalidArgument, WatchwordError
+from watchword.internal_client import InternalClient
 
 INVITATION_S: Final = 600
 
@@ -114,13 +114,13 @@ def _describe_limits(old: RecoveredState) -> list[str]:
     ]
 
 
-def _connect_to_new_cluster(place: LocalNode, session: Session) -> Client:
+def _connect_to_new_cluster(place: LocalNode, session: Session) -> InternalClient:
     """Return a client of the new cluster. It refuses an old, unfenced node once a new one has answered."""
     profile = session.profile()
     fence = fence_files.read_fence(place.node.directory)
     if fence is not None and fence.notice.client_address not in profile.endpoints:
         profile = replace(profile, endpoints=(fence.notice.client_address, *profile.endpoints))
-    return Client(profile, timeout_s=starting.CALL_S)
+    return InternalClient(profile, timeout_s=starting.CALL_S)
 
 
 async def _get_join_token(place: LocalNode, session: Session, code: tuple[str, str] | None) -> join_token.JoinToken:
@@ -156,7 +156,7 @@ async def _write_new_files(place: LocalNode, old: RecoveredState, token: join_to
     place.mark_complete(old.identity)
 
 
-async def _fetch_state(client: Client) -> State:
+async def _fetch_state(client: InternalClient) -> State:
     """Fetch the new cluster's present state, as a backup that only this process can open."""
     key = new_recovery_key(os.urandom)
     keys = OpeningKeys((key,))

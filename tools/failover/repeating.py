@@ -12,8 +12,8 @@ from tools.prompt import ask_to_confirm, is_interactive
 from tools.restore.access import AccessRepetition
 from tools.restore.revocations import Revocation
 from tools.site import changes, reviews
-from watchword.client import Client
 from watchword.errors import NotFound, WatchwordError
+from watchword.internal_client import InternalClient
 from watchword.rule_calls import ProposedChange, ProposedSite
 from watchword.v1.rules_pb2 import ReplaceRulesResponse
 
@@ -30,7 +30,7 @@ class RepeatOutcome(NamedTuple):
 
 
 async def offer_to_repeat(
-    client: Client, revocations: Sequence[Revocation], output: Output, *, yes: bool, is_after_restore: bool
+    client: InternalClient, revocations: Sequence[Revocation], output: Output, *, yes: bool, is_after_restore: bool
 ) -> RepeatOutcome:
     """Repeat the changes that the operator agrees to. Without `yes` or a terminal, nothing changes."""
     offers = list(revocations)
@@ -93,7 +93,9 @@ def _build_proposal(repetition: AccessRepetition) -> ProposedChange:
     return ProposedChange(repetition.rules, site, bindings=bindings, replaces=repetition.rules_replaces)
 
 
-async def _try_to_repeat(client: Client, revocation: Revocation, review: ReplaceRulesResponse, output: Output) -> bool:
+async def _try_to_repeat(
+    client: InternalClient, revocation: Revocation, review: ReplaceRulesResponse, output: Output
+) -> bool:
     try:
         if isinstance(revocation.repeat, AccessRepetition):
             await client.repeat_access(_build_proposal(revocation.repeat))

@@ -38,8 +38,8 @@ from tools.restore.result_document import build_restore_document
 from tools.restore.steps import check_result, choose_operator
 from tools.session import Session
 from tools.times import duration, moment
-from watchword.client import Client
 from watchword.errors import FailedPrecondition, ProfileError, WatchwordError
+from watchword.internal_client import InternalClient
 from watchword.v1.cluster_pb2 import GetStatusResponse
 
 ASK_S: Final = 3.0
@@ -130,7 +130,7 @@ async def _ask_for_statuses(place: LocalNode, session: Session) -> list[GetStatu
             endpoints = set(profile.endpoints)
             if fence:
                 endpoints.add(fence.notice.client_address)
-            async with Client(replace(profile, endpoints=tuple(endpoints)), timeout_s=ASK_S) as client:
+            async with InternalClient(replace(profile, endpoints=tuple(endpoints)), timeout_s=ASK_S) as client:
                 answers = await client.get_statuses()
             return [answer for answer in answers.values() if isinstance(answer, GetStatusResponse)]
     return []

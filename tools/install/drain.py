@@ -22,8 +22,8 @@ from cluster.state.site.records import MAINTENANCE
 from frontends.site.running import services_of
 from tools.output import ExitCode, Output
 from tools.times import moment, now_ms
-from watchword.client import Client
 from watchword.errors import FailedPrecondition, Unavailable, WatchwordError
+from watchword.internal_client import InternalClient
 from watchword.problems import current_statuses
 from watchword.profile import Profile, load_profile
 from watchword.v1.site_pb2 import Delivery, ListMachinesResponse
@@ -52,8 +52,8 @@ class _Draining:
 
     host: Host
     name: str
-    agent: Client
-    operator: Client | None
+    agent: InternalClient
+    operator: InternalClient | None
     floating: tuple[IPv4Address, ...]
     interrupted: tuple[str, ...] = ()  # what no other machine could take over, however long this waited
 
@@ -118,11 +118,11 @@ async def drain(host: Host, output: Output, *, wait_s: float, for_s: float) -> E
     name = certificates.machine_name(profile)
     floating = share_of(Delivery.FromString(kept.delivery), directory.load_options(host.agent)).addresses
     async with AsyncExitStack() as stack:
-        agent = await stack.enter_async_context(Client(profile))
+        agent = await stack.enter_async_context(InternalClient(profile))
         operator = None
         if host.profile.exists():
             own = replace(load_profile(host.profile), endpoints=profile.endpoints)
-            operator = await stack.enter_async_context(Client(own))
+            operator = await stack.enter_async_context(InternalClient(own))
         draining = _Draining(host, name, agent, operator, floating)
         await _wait_until_drained(draining, output, wait_s, for_s)
     if "node" in draining.interrupted:
@@ -158,14 +158,14 @@ async def _wait_until_drained(draining: _Draining, output: Output, wait_s: float
 
 
 async def cancel(host: Host, output: Output) -> ExitCode:
-    async with Client(_agent_of(host)[0]) as agent:
+    async with InternalClient(_agent_of(host)[0]) as agent:
         was_drained = await _end_drain(host, agent)
     text = "This machine is not drained any more." if was_drained else "This machine is not drained."
     output.answer({"was_drained": was_drained}, text)
     return ExitCode.OK
 
 
-async def _end_drain(host: Host, agent: Client) -> bool:
+async def _end_drain(host: Host, agent: InternalClient) -> bool:
     """End this machine's drain, and return whether there was one. Raises WatchwordError.
 
     If the machine has rebooted since the drain began, the agent ends it instead.

@@ -9,8 +9,8 @@ from tools.install import nodes, starting
 from tools.nodes.join_codes import Admission, ExpiredCode, MistypedCode, NameTaken, OtherCluster, UsedCode, redeem
 from tools.output import ExitCode, Output
 from tools.prompt import STANDARD_INPUT, is_interactive, read_secret, typed_line
-from watchword.client import Client
 from watchword.errors import InvalidArgument, NoConnection, WatchwordError
+from watchword.internal_client import InternalClient
 from watchword.profile import load_profile
 
 COMMAND: Final = "join"
@@ -43,7 +43,7 @@ async def join(
         lines = [f"{name} runs a node{''.join(f', {each}' for each in running)}.", _describe_cluster_size(count)]
     else:
         starting.start_agent(host, address)
-        async with Client(load_profile(host.agent / CLIENT / "client.toml")) as client:
+        async with InternalClient(load_profile(host.agent / CLIENT / "client.toml")) as client:
             await client.get_status()
             if location:
                 await client.set_location(name, location)

@@ -19,8 +19,8 @@ from frontends.site.offsite import SERVICE, OffsiteOptions
 from tools.install.kit_file import Kit
 from tools.prompt import read_secret
 from tools.site.files import read_file
-from watchword.client import Client
 from watchword.errors import FailedPrecondition, InvalidArgument
+from watchword.internal_client import InternalClient
 from watchword.v1.site_pb2 import Delivery
 
 FILE: Final = "offsite.json"
@@ -53,7 +53,7 @@ def store_of(reader: OffsiteReadAccount, host: Host) -> Iterator[Store]:
         yield store
 
 
-async def new_reader(client: Client, host: Host, former: Kit | None, given: Given) -> OffsiteReadAccount | None:
+async def new_reader(client: InternalClient, host: Host, former: Kit | None, given: Given) -> OffsiteReadAccount | None:
     """The tested reader for a new kit, with the given account or the former kit's. Raises WatchwordError."""
     table = services.validate_site_file((await client.get_site()).file).get("backups", {}).get(SERVICE)
     if table is None:

@@ -26,8 +26,8 @@ from tools.nodes.joining import root_key_name
 from tools.output import Output
 from tools.prompt import is_interactive, read_secret
 from tools.site import changes
-from watchword.client import Client
 from watchword.errors import FailedPrecondition, InvalidArgument
+from watchword.internal_client import InternalClient
 from watchword.v1.administration_pb2 import ROLE_OPERATOR
 from watchword.v1.site_pb2 import RecoveryKit
 
@@ -74,7 +74,7 @@ def cluster_of(kit: Kit) -> str:
 
 
 async def create(
-    client: Client, host: Host, former: Kit | None, reader: kit_offsite.OffsiteReadAccount | None = None
+    client: InternalClient, host: Host, former: Kit | None, reader: kit_offsite.OffsiteReadAccount | None = None
 ) -> Made:
     """Write a new kit, and let backups open with its recovery key. `former` has the keys that no machine has."""
     kek_id = (await client.get_keys()).kek_id
@@ -113,7 +113,7 @@ async def create(
     return Made(host.kit, passphrase, recipient, ROOT_KEY in files)
 
 
-async def _find_root_key(client: Client, host: Host) -> Path | None:
+async def _find_root_key(client: InternalClient, host: Host) -> Path | None:
     """The root CA's key, if it is still where `setup` or `init` has written it."""
     cluster_id = (await client.get_status()).cluster_id
     places = (host.node / ROOT_KEY, host.etc / root_key_name(cluster_id))
@@ -138,7 +138,7 @@ def _present_key(host: Host) -> bytes:
         raise FailedPrecondition(f"the key-encryption key can't be read ({error})", advice=advice) from error
 
 
-async def _new_operator(client: Client, host: Host, name: str) -> dict[str, bytes]:
+async def _new_operator(client: InternalClient, host: Host, name: str) -> dict[str, bytes]:
     """The files of a new operator's profile, for all nodes."""
     status = await client.get_status()
     with (
@@ -151,7 +151,7 @@ async def _new_operator(client: Client, host: Host, name: str) -> dict[str, byte
         return {each.name: each.read_bytes() for each in made.directory.iterdir()}
 
 
-async def _use_for_backups(client: Client, recipient: str, former: str) -> None:
+async def _use_for_backups(client: InternalClient, recipient: str, former: str) -> None:
     present = await client.get_site()
     tables = reading.parse_site_file(present.file)
     if "backups" in tables and recipient not in (others := tables["backups"].get("recipients", [])):
@@ -159,7 +159,7 @@ async def _use_for_backups(client: Client, recipient: str, former: str) -> None:
         await changes.activate(client, texts.with_tables(present.file.decode(), tables), present.revision)
 
 
-async def verify(client: Client, host: Host, path: Path, output: Output) -> list[Path]:
+async def verify(client: InternalClient, host: Host, path: Path, output: Output) -> list[Path]:
     """Check a stored copy, and retire earlier kits' certificates. Returns the files removed from this machine."""
     if host.kit.exists() and path.exists() and path.samefile(host.kit):  # noqa: ASYNC240 - nothing else runs
         raise InvalidArgument("this is the kit on this machine", advice="store it elsewhere, and name that copy")

@@ -20,8 +20,8 @@ from tools.long_work import showing_node_progress
 from tools.nodes.last_trail import LastTrail, last_trail
 from tools.nodes.node_operator import remove_node
 from tools.output import ExitCode, Output
-from watchword.client import Client
 from watchword.errors import FailedPrecondition, NotFound, ProfileError, Unavailable, WatchwordError
+from watchword.internal_client import InternalClient
 from watchword.lookups import lookups
 from watchword.problems import current_statuses
 from watchword.profile import Profile, load_profile
@@ -112,7 +112,7 @@ async def _answers(host: Host, node: LoadedConfiguration | None) -> dict[str, An
 
 
 async def _statuses(profile: Profile, endpoints: tuple[str, ...]) -> dict[str, Answer]:
-    async with Client(replace(profile, endpoints=endpoints), timeout_s=ASK_S) as client:
+    async with InternalClient(replace(profile, endpoints=endpoints), timeout_s=ASK_S) as client:
         return dict(await client.get_statuses())
 
 
@@ -194,7 +194,9 @@ async def _remove(host: Host, node: LoadedConfiguration) -> bool:
     if not voters_in(answers).have_majority_without(name, is_leaving=True):
         advice = "first bring the other nodes back, or remove those that are lost"
         raise FailedPrecondition("without this node there would be no majority", reason="QUORUM_AT_RISK", advice=advice)
-    async with Client(replace(load_profile(host.profile), endpoints=others), timeout_s=starting.CALL_S) as client:
+    async with InternalClient(
+        replace(load_profile(host.profile), endpoints=others), timeout_s=starting.CALL_S
+    ) as client:
         host.systemctl("stop", AGENT)
         # The machine goes first, since root's certificate ends with the node.
         with contextlib.suppress(NotFound, FailedPrecondition):

@@ -21,8 +21,8 @@ from tools.install.draft import Draft
 from tools.output import ExitCode, Output
 from tools.session import Session
 from tools.site import changes, interruptions
-from watchword.client import Client
 from watchword.errors import AlreadyExists, FailedPrecondition, NotFound, Unavailable, WatchwordError
+from watchword.internal_client import InternalClient
 from watchword.v1.administration_pb2 import ROLE_OPERATOR
 
 COMMAND: Final = "setup"
@@ -87,7 +87,7 @@ async def _start(host: Host, draft: Draft, output: Output) -> None:
     )
 
 
-async def _apply(client: Client, draft: Draft, output: Output, *, is_first: bool) -> None:
+async def _apply(client: InternalClient, draft: Draft, output: Output, *, is_first: bool) -> None:
     present = await client.get_site()
     found = await client.list_machines()
     text = present.file.decode()
@@ -115,7 +115,7 @@ def _with_recipient(tables: dict[str, Any], recipient: str) -> dict[str, Any]:
     return tables | {"backups": tables["backups"] | {"recipients": [*others, recipient]}}
 
 
-async def _results(client: Client, draft: Draft, output: Output) -> tuple[dict[str, Any], list[str]]:
+async def _results(client: InternalClient, draft: Draft, output: Output) -> tuple[dict[str, Any], list[str]]:
     """Give the administrator a role. Returns what the administrator and the gateway need, for --json and as lines."""
     document: dict[str, Any] = {"administrator": None, "gateway": None}
     lines = []
@@ -147,7 +147,7 @@ async def _results(client: Client, draft: Draft, output: Output) -> tuple[dict[s
     return document, lines
 
 
-async def _enroll(client: Client, draft: Draft) -> str | None:
+async def _enroll(client: InternalClient, draft: Draft) -> str | None:
     """Make the administrator an operator, and return the setup link; None for a user who has a method."""
     user = draft.administrator
 
@@ -197,7 +197,7 @@ async def add_topic(session: Session, host: Host, dialog: Dialog, topic: str) ->
     return ExitCode.OK
 
 
-async def _is_confirmed(client: Client, text: str, draft: Draft, host: Host, dialog: Dialog) -> bool:
+async def _is_confirmed(client: InternalClient, text: str, draft: Draft, host: Host, dialog: Dialog) -> bool:
     """Show the change, and ask. A change that interrupts sign-ins needs an explicit yes."""
     before = reading.parse_site_file(text.encode())
     settings = settings_document(await client.get_settings())

@@ -20,8 +20,8 @@ from tools.long_work import showing_node_progress
 from tools.nodes.join_codes import bootstrap_address, create_code
 from tools.nodes.node_operator import write_operator_profile
 from tools.output import Output, format_command
-from watchword.client import Client
 from watchword.errors import InvalidArgument, NotAllowed, Unavailable
+from watchword.internal_client import InternalClient
 from watchword.profile import load_profile
 
 T = TypeVar("T")
@@ -53,8 +53,8 @@ async def wait_until(
         await asyncio.sleep(POLL_S)
 
 
-def client_of(host: Host) -> Client:
-    return Client(load_profile(host.profile), timeout_s=CALL_S)
+def client_of(host: Host) -> InternalClient:
+    return InternalClient(load_profile(host.profile), timeout_s=CALL_S)
 
 
 async def start_node(host: Host, name: str) -> None:
@@ -90,7 +90,7 @@ def start_agent(host: Host, address: str) -> None:
     host.start(AGENT)
 
 
-async def wait_until_enrolled(host: Host, client: Client, name: str) -> None:
+async def wait_until_enrolled(host: Host, client: InternalClient, name: str) -> None:
     async def has_reported() -> bool:
         machines = (await client.list_machines()).machines
         return (host.agent / "client").exists() and any(each.name == name and each.report.release for each in machines)
@@ -98,7 +98,7 @@ async def wait_until_enrolled(host: Host, client: Client, name: str) -> None:
     await wait_until(has_reported, "the agent has not reported", host.log_advice(AGENT))
 
 
-async def services_here(client: Client, name: str, output: Output) -> list[str]:
+async def services_here(client: InternalClient, name: str, output: Output) -> list[str]:
     """Wait until the agent has dealt with the site. Returns the services that run, and warns about the others."""
 
     async def list_services_if_settled() -> list[list[dict[str, str]]]:
@@ -115,7 +115,7 @@ async def services_here(client: Client, name: str, output: Output) -> list[str]:
     return [each["service"] for each in own if each["state"] == "running"]
 
 
-async def prepare_backups(host: Host, client: Client, output: Output) -> None:
+async def prepare_backups(host: Host, client: InternalClient, output: Output) -> None:
     """Make the site's folder for backups on this machine, and warn if the node can't write there."""
     from tools.install.ask_services import prepare_folder
 
@@ -135,7 +135,7 @@ async def start_services(host: Host, name: str, address: str, output: Output) ->
         return await services_here(client, name, output)
 
 
-async def join_command(host: Host, client: Client, machines: int = JOINING_MACHINES) -> str:
+async def join_command(host: Host, client: InternalClient, machines: int = JOINING_MACHINES) -> str:
     """The command that the next machines run."""
     server = bootstrap_address(str(load_configuration(host.config).client))
     return f"watchword join {server} {await create_code(client, machines=machines)}"

@@ -50,7 +50,6 @@ from tools.nodes.errors import print_files_error
 from tools.output import ExitCode, Output, command_line
 from tools.retrying import Retrying
 from watchword import join_token
-from watchword.client import Client
 from watchword.errors import (
     AlreadyExists,
     FailedPrecondition,
@@ -59,6 +58,7 @@ from watchword.errors import (
     NotFound,
     Unexpected,
 )
+from watchword.internal_client import InternalClient
 from watchword.profile import Profile
 from watchword.v1.members_pb2 import JoinResponse
 
@@ -404,7 +404,7 @@ async def ask_to_join(token: join_token.JoinToken, node: bootstrap.NewNode, csr:
     nowhere = Path(os.devnull)
     profile = Profile(token.endpoints, nowhere, nowhere, nowhere)
     sleep = Retrying(WAIT_S).sleep
-    async with Client(profile, timeout_s=WAIT_S, credentials=token.credentials, sleep=sleep) as client:
+    async with InternalClient(profile, timeout_s=WAIT_S, credentials=token.credentials, sleep=sleep) as client:
         return await client.join(
             secret=token.secret,
             name=node.name,

@@ -24,8 +24,8 @@ from tools.cluster.history import (
 from tools.output import Output
 from tools.prompt import ask_to_confirm, is_interactive
 from tools.times import now_ms
-from watchword.client import Client
 from watchword.errors import WatchwordError
+from watchword.internal_client import InternalClient
 from watchword.profile import Profile
 from watchword.v1.cluster_pb2 import GetStatusResponse
 from watchword.v1.events_pb2 import ReadEventsRequest
@@ -81,7 +81,7 @@ async def last_trail(profile: Profile, status: GetStatusResponse, node: str) -> 
 
     async def ask(address: str, request: ReadEventsRequest) -> Found:
         with suppress(WatchwordError):
-            async with Client(profile.at(address)) as client:
+            async with InternalClient(profile.at(address)) as client:
                 return await read_from_node(client, request)
         return Found()
 

@@ -28,8 +28,8 @@ from tools.restore import break_in_report
 from tools.restore.addresses import site_file_of
 from tools.restore.break_in_report import BreakInReport
 from tools.site import changes
-from watchword.client import Client
 from watchword.errors import FailedPrecondition, InvalidArgument
+from watchword.internal_client import InternalClient
 
 # Its events name users by pseudonyms under the former keys, and the intruder could rewrite them.
 NO_TRAIL: Final = "Audit trail: the earlier one is not kept, so searches begin at this restore."
@@ -57,7 +57,7 @@ def keep_report(host: Host, state: State, now_ms: int) -> None:
     replace_file(_report_file(host), msgspec.json.encode(report))
 
 
-async def renew_kit(host: Host, client: Client) -> tuple[dict[str, Any], list[str]]:
+async def renew_kit(host: Host, client: InternalClient) -> tuple[dict[str, Any], list[str]]:
     """Make a new kit, and return it with the report, for --json and as lines. Call `delete_report` when they are shown.
 
     Call this before the agent starts, so that the new kit opens the very first backup.

@@ -37,8 +37,8 @@ from tools.restore.preparation import PreparedRestore
 from tools.restore.restore_keys import RestoreKeys
 from tools.restore.site_folder import backup_folder_of, backups_table
 from tools.times import moment
-from watchword.client import Client
 from watchword.errors import FailedPrecondition, WatchwordError
+from watchword.internal_client import InternalClient
 from watchword.problems import current_statuses
 from watchword.profile import Profile, load_profile
 from watchword.v1.cluster_pb2 import GetStatusResponse
@@ -127,7 +127,7 @@ def find_quorum(prepared: PreparedRestore) -> str | None:
         profile = Profile(tuple(sorted(answered)), unused, unused, unused)
         with suppress(WatchwordError):
             credentials = issue_node_credentials(state, system_wall_ms())
-            async with Client(profile, credentials=credentials, timeout_s=STATUS_S) as client:
+            async with InternalClient(profile, credentials=credentials, timeout_s=STATUS_S) as client:
                 statuses = current_statuses(await client.get_statuses())
             return next((address for address, status in statuses.items() if status.quorum), None)
         return None
@@ -226,7 +226,7 @@ async def _has_quorum(profile: Profile) -> bool | None:
     """Ask whether the site has a quorum. Returns None if no node tells, as when the kit's certificate has expired."""
     answers: Sequence[object] = ()
     with suppress(WatchwordError):
-        async with Client(profile, timeout_s=STATUS_S) as client:
+        async with InternalClient(profile, timeout_s=STATUS_S) as client:
             answers = [*(await client.get_statuses()).values()]
     statuses = [each for each in answers if isinstance(each, GetStatusResponse)]
     return any(each.quorum for each in statuses) if statuses else None

@@ -29,11 +29,11 @@ from cluster.state.tokens import restorable_tokens
 from cluster.state.tokens.records import TOKENS, TokenStatus
 from cluster.state.users.records import BLOCKS, DELETED_USERS, NOBODY, RESTORABLE_TOKENS, USER_DETAILS, USERS
 from tools.restore import access
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 from watchword.v1.administration_pb2 import Role
 from watchword.v1.settings_pb2 import Settings
 
-RepeatingCall = Callable[[Client], Awaitable[Any]]
+RepeatingCall = Callable[[InternalClient], Awaitable[Any]]
 BLOCK_S_MIN: Final = 60
 
 
@@ -105,7 +105,7 @@ def _compare_users(sides: _Sides) -> Iterator[Revocation]:
         name = key.decode()
         if user is None or not user.enabled or (old_user is None and user.created_ms > sides.parted_ms):
             continue
-        disable = partial(Client.disable_user, user_id=name)
+        disable = partial(InternalClient.disable_user, user_id=name)
         if old_user is None:
             yield Revocation("user_deleted", name, f"the user {name} was deleted or renamed (to be disabled)", disable)
             continue
@@ -117,7 +117,7 @@ def _compare_users(sides: _Sides) -> Iterator[Revocation]:
         if old_block and old_block.until_ms > max(sides.now_ms, blocked_until_ms):
             left_s = -(-(old_block.until_ms - sides.now_ms) // 1000)  # rounded up
             seconds = max(BLOCK_S_MIN, left_s)
-            repeat = partial(Client.block_user, user_id=name, reason=old_block.reason, seconds=seconds)
+            repeat = partial(InternalClient.block_user, user_id=name, reason=old_block.reason, seconds=seconds)
             yield Revocation("user_blocked", name, f"the user {name} was blocked", repeat)
         if old.read_packed(USER_DETAILS, key) != new.read_packed(USER_DETAILS, key):
             yield from _compare_phones(sides, key, user.token_ids)
@@ -143,7 +143,7 @@ def _compare_phones(sides: _Sides, key: bytes, token_ids: tuple[str, ...]) -> It
     numbers = {"phone": new_details.phone, "backup_phone": new_details.backup_phone}
     usable = {field: number for field, number in numbers.items() if number and not new_details.is_barred(number)}
     if lost := {field for field, number in usable.items() if old_details.is_barred(number)}:
-        repeat = partial(Client.report_lost, user_id=name, keep=(*token_ids, *sorted(numbers.keys() - lost)))
+        repeat = partial(InternalClient.report_lost, user_id=name, keep=(*token_ids, *sorted(numbers.keys() - lost)))
         yield Revocation("phone_lost", name, f"a phone of {name} was reported lost", repeat)
     elif set(usable.values()) - set(old_details.phones):
         yield Revocation("phone_changed", name, f"{name} has a phone number that is missing on the old side")
@@ -169,15 +169,17 @@ def _compare_tokens(sides: _Sides) -> Iterator[Revocation]:
         if old_token is None and token_id in restorable:
             if old_side_has_user:
                 text = f"{what} was deleted with its user (to be disabled)"
-                yield Revocation("token_deleted", token_id, text, partial(Client.disable_token, token_id=token_id))
+                yield Revocation(
+                    "token_deleted", token_id, text, partial(InternalClient.disable_token, token_id=token_id)
+                )
         elif old_token is None and token.created_ms <= sides.parted_ms:
-            erase = partial(Client.delete_token, token_id=token_id, final=True)
+            erase = partial(InternalClient.delete_token, token_id=token_id, final=True)
             yield Revocation("token_deleted", token_id, f"{what} was removed", erase)
         elif old_token is not None and old_token.status is TokenStatus.DISABLED:
-            repeat = partial(Client.disable_token, token_id=token_id)
+            repeat = partial(InternalClient.disable_token, token_id=token_id)
             yield Revocation("token_disabled", token_id, f"{what} was disabled", repeat)
         elif old_token is not None and token.serial and old_token.user_id != token.user_id and old_side_has_user:
-            unassign = partial(Client.unassign_token, serial=token.serial)
+            unassign = partial(InternalClient.unassign_token, serial=token.serial)
             yield Revocation("token_unassigned", token_id, f"{what} is not that user's on the old side", unassign)
 
 
@@ -193,7 +195,7 @@ def _compare_restorable_tokens(sides: _Sides) -> Iterator[Revocation]:
         is_disabled_there = old_token is not None and old_token.status is TokenStatus.DISABLED
         if old_token is None or (is_disabled_there and kept.token.status is TokenStatus.ACTIVE):
             text = f"the deleted device {kept.token_id} was removed or disabled (to be erased)"
-            erase = partial(Client.delete_token, token_id=kept.token_id, final=True)
+            erase = partial(InternalClient.delete_token, token_id=kept.token_id, final=True)
             yield Revocation("token_deleted", kept.token_id, text, erase)
 
 
@@ -206,7 +208,9 @@ def _compare_staff(sides: _Sides) -> Iterator[Revocation]:
         if staff is None or staff.since_ms > sides.parted_ms:
             continue
         role = Role.Value(f"ROLE_{old_staff.role.name if old_staff else 'UNSPECIFIED'}")
-        repeat = partial(Client.set_user_role, user_id=name, role=role, scope=old_staff.scope if old_staff else ())
+        repeat = partial(
+            InternalClient.set_user_role, user_id=name, role=role, scope=old_staff.scope if old_staff else ()
+        )
         if old_staff is None or old_staff.role != staff.role:
             what = f"changed to {old_staff.role}" if old_staff else "removed"
             text = f"the role {staff.role} of {name} was {what}"
@@ -242,7 +246,7 @@ def _compare_clients(sides: _Sides) -> Iterator[Revocation]:
             and not client.revoked_ms
             and old_client.created_ms == client.created_ms
         ):
-            repeat = partial(Client.revoke_client, name=name)
+            repeat = partial(InternalClient.revoke_client, name=name)
             yield Revocation("client_revoked", name, f"the certificate {name} was revoked", repeat)
     for key in new.keys(API_KEYS):
         api_key = new.read(API_KEYS, key)
@@ -250,7 +254,7 @@ def _compare_clients(sides: _Sides) -> Iterator[Revocation]:
         name = key.decode()
         is_shared = api_key is not None and api_key.is_valid(sides.now_ms) and api_key.created_ms <= sides.parted_ms
         if api_key and old_key and is_shared and (old_key.revoked_ms or old_key.digest != api_key.digest):
-            repeat = partial(Client.revoke_api_key, name=name)
+            repeat = partial(InternalClient.revoke_api_key, name=name)
             yield Revocation("api_key_revoked", name, f"the API key {name} was revoked", repeat)
 
 
@@ -272,13 +276,13 @@ def _compare_machines(sides: _Sides) -> Iterator[Revocation]:
             old_machine is None or old_machine.enrolled_ms > machine.enrolled_ms
         ):
             text = f"the machine {name} was {'enrolled again (to be removed)' if old_machine else 'removed'}"
-            yield Revocation("machine_removed", name, text, partial(Client.remove_machine, name=name))
+            yield Revocation("machine_removed", name, text, partial(InternalClient.remove_machine, name=name))
         elif old_machine and (withdrawn := [each for each in machine.services if each not in old_machine.services]):
             if is_changed_here and not is_changed_there:
                 continue
             kept = [each for each in machine.services if each in old_machine.services]
             text = f"the machine {name} may not run {', '.join(withdrawn)} on the old side"
-            repeat = None if is_changed_here else partial(Client.set_machine, name=name, services=kept)
+            repeat = None if is_changed_here else partial(InternalClient.set_machine, name=name, services=kept)
             yield Revocation("services_withdrawn", name, text, repeat)
 
 
@@ -291,7 +295,7 @@ def _compare_secrets(sides: _Sides) -> Iterator[Revocation]:
             continue
         if secret.set_ms <= sides.parted_ms:
             value = content_of(sides.old, old_secret.parts)
-            repeat = partial(Client.set_secret, name=name, value=value, replaces=secret.version)
+            repeat = partial(InternalClient.set_secret, name=name, value=value, replaces=secret.version)
             yield Revocation("secret_changed", name, f"the secret {name} was changed", repeat)
         elif old_secret.set_ms > sides.parted_ms:
             yield Revocation("secret_changed", name, f"the secret {name} was changed on both sides")

@@ -5,7 +5,7 @@ import time
 from typing import Final
 
 from tools.cluster.services_view import is_silent
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 from watchword.v1.site_pb2 import ConnectionReport, Machine
 
 POLL_S: Final = 0.3
@@ -13,7 +13,7 @@ WAIT_S: Final = 100.0
 FIELDS: Final = ("program", "kind", "server", "state", "detail")
 
 
-async def check_connections(client: Client) -> list[dict[str, str]]:
+async def check_connections(client: InternalClient) -> list[dict[str, str]]:
     """One row for each machine and connection."""
     asked_ms = await client.request_site_check()
     deadline = time.monotonic() + WAIT_S

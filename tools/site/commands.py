@@ -19,7 +19,7 @@ from watchword.errors import FailedPrecondition, Unavailable
 if TYPE_CHECKING:
     from frontends.site.texts import Written
     from tools.site.interruptions import Interruption
-    from watchword.client import Client
+    from watchword.internal_client import InternalClient
     from watchword.v1.rules_pb2 import ReplaceRulesResponse
     from watchword.v1.site_pb2 import GetSiteResponse, KeptWithRevision
 
@@ -34,7 +34,7 @@ def register(app: typer.Typer) -> None:
     app.add_typer(site)
 
 
-async def shown_site(client: "Client", revision: int = 0) -> tuple[int, str]:
+async def shown_site(client: "InternalClient", revision: int = 0) -> tuple[int, str]:
     """A revision's number, and its text for editing."""
     from frontends.site import texts
     from tools.cluster.settings import settings_document
@@ -110,7 +110,7 @@ async def apply(
 
 
 async def apply_written(
-    client: "Client",
+    client: "InternalClient",
     given: "Written",
     output: Output,
     *,
@@ -178,7 +178,7 @@ async def apply_written(
     return ExitCode.OK
 
 
-async def _wait_for_machines(client: "Client", output: Output, *, is_revert: bool) -> None:
+async def _wait_for_machines(client: "InternalClient", output: Output, *, is_revert: bool) -> None:
     """Wait until the machines have applied the new revision, and name the services that only one of them runs."""
     from tools.site import changes
 
@@ -221,7 +221,9 @@ def _check_unchanged(
         )
 
 
-async def _is_worth_repeating(client: "Client", present: "GetSiteResponse", text: str, tables: dict[str, Any]) -> bool:
+async def _is_worth_repeating(
+    client: "InternalClient", present: "GetSiteResponse", text: str, tables: dict[str, Any]
+) -> bool:
     """The same file again makes machines retry. After an upgrade, it lets the console add new kinds of applications."""
     from frontends.site import editable
 
@@ -281,7 +283,9 @@ def _groups_in(tables: dict[str, Any], permitted: dict[str, tuple[str, ...]], pr
     return [*chain(*seen, *permitted.values(), filter(None, protected.split(";")))]
 
 
-async def _replace_rules(client: "Client", rules: str | None, replaces: int, output: Output, *, waits: bool) -> None:
+async def _replace_rules(
+    client: "InternalClient", rules: str | None, replaces: int, output: Output, *, waits: bool
+) -> None:
     """New rules, if any, follow the permitted groups, since those may replace rules that deny."""
     from tools.site import changes
 
@@ -296,7 +300,7 @@ async def _replace_rules(client: "Client", rules: str | None, replaces: int, out
         await replace_rules(client, rules, replaces, output)
 
 
-async def _describe_restored_items(client: "Client", kept: "KeptWithRevision") -> list[str]:
+async def _describe_restored_items(client: "InternalClient", kept: "KeptWithRevision") -> list[str]:
     """The lines that show which secrets, groups and rules `site revert` restores."""
     from frontends.site import texts
 
@@ -308,7 +312,7 @@ async def _describe_restored_items(client: "Client", kept: "KeptWithRevision") -
     return lines
 
 
-async def _checked_rules(client: "Client", given: "Written") -> tuple[list[str], int]:
+async def _checked_rules(client: "InternalClient", given: "Written") -> tuple[list[str], int]:
     """Compare the access rules in a site file. Returns the lines that differ, and the revision that they replace."""
     from frontends.site import texts
 
@@ -328,7 +332,7 @@ async def _checked_rules(client: "Client", given: "Written") -> tuple[list[str],
 
 
 async def _show_review(
-    client: "Client",
+    client: "InternalClient",
     text: str | None,
     rules: str | None,
     kept: "KeptWithRevision | None",

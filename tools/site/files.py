@@ -16,7 +16,7 @@ from watchword.errors import InvalidArgument, WatchwordError
 
 def read_file(file: Path) -> bytes:
     """The contents of a file of at most 1 MiB. Raises InvalidArgument."""
-    from watchword.site_calls import CONTENT_BYTES_MAX
+    from watchword.parts import CONTENT_BYTES_MAX
 
     try:
         with file.open("rb") as opened:

@@ -10,8 +10,8 @@ from tools.session import Session
 from tools.site import changes
 from tools.site.conversion import Imported, convert_to_site_file
 from tools.site.hand_written import read_source
-from watchword.client import Client
 from watchword.errors import FailedPrecondition
+from watchword.internal_client import InternalClient
 
 
 async def import_files(
@@ -49,7 +49,7 @@ async def import_files(
     return ExitCode.OK
 
 
-async def _store(client: Client, imported: Imported, replaces: int, stored: set[str]) -> int:
+async def _store(client: InternalClient, imported: Imported, replaces: int, stored: set[str]) -> int:
     if (await client.get_site()).revision != replaces:
         advice = "run the import again"
         raise FailedPrecondition("another operator has changed the site", reason="SITE_CHANGED", advice=advice)

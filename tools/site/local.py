@@ -31,13 +31,13 @@ async def options_file(session: Session, given: Path | None, service: str, progr
         return
     from agent import certificates, directory, plans
     from agent.program_files import OPTIONS_FILE, write_files
-    from watchword.client import Client
+    from watchword.internal_client import InternalClient
 
     agent = _agent_directory(session, service)
     machine = directory.load_options(agent)
     kept = directory.load_kept(agent) or directory.Kept()
     profile = load_profile(directory.profile_path(agent))
-    async with Client(replace(profile, endpoints=kept.endpoints or profile.endpoints)) as client:
+    async with InternalClient(replace(profile, endpoints=kept.endpoints or profile.endpoints)) as client:
         delivery = await client.deliver_site()
         if delivery.HasField("trial"):  # the command would run outside of the rehearsal's confinement
             problem = "this cluster is a rehearsal, which connects only to the servers that check passwords"

@@ -15,7 +15,7 @@ from tools.times import moment
 from watchword.errors import FailedPrecondition, InvalidArgument, NotFound
 
 if TYPE_CHECKING:
-    from watchword.client import Client
+    from watchword.internal_client import InternalClient
     from watchword.v1.site_pb2 import ListMachinesResponse
 
 machine = group("machine", "The machines that run the site's services.")
@@ -166,7 +166,7 @@ async def revoke_code(
     return ExitCode.OK
 
 
-async def _available(client: "Client", services: list[str]) -> list[str]:
+async def _available(client: "InternalClient", services: list[str]) -> list[str]:
     """During an upgrade, "all" means the services that the cluster has so far."""
     if services != list(SERVICES):
         return services

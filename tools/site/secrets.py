@@ -50,7 +50,7 @@ async def set_(
     For example: watchword secret set corp-ca --file ca.pem
     """
     from tools.site import changes
-    from watchword.site_calls import CONTENT_BYTES_MAX
+    from watchword.parts import CONTENT_BYTES_MAX
 
     if file is not None:
         value = value_in(file)

@@ -15,7 +15,7 @@ from tools.users.users import UserArgument, users
 from watchword.errors import InvalidArgument, WatchwordError
 
 if TYPE_CHECKING:
-    from watchword.client import Client
+    from watchword.internal_client import InternalClient
 
 pins = group("pin", "Set the PINs that users enter before their code.")
 
@@ -147,7 +147,7 @@ async def bypass(
     """
     expires_ms = 0
 
-    async def issue_for_user(client: "Client", name: str) -> dict[str, Any]:
+    async def issue_for_user(client: "InternalClient", name: str) -> dict[str, Any]:
         nonlocal expires_ms
         with suppress(WatchwordError):  # issuing it reports the same error
             if is_one(user) and (await client.explain_person(name, with_bypass=True)).bypass.useless:

@@ -14,7 +14,7 @@ from tools.users.several_users import UsersArgument, change_each, change_users, 
 from tools.users.users import users
 
 if TYPE_CHECKING:
-    from watchword.client import Client
+    from watchword.internal_client import InternalClient
     from watchword.v1.identities_pb2 import DeletedUser
 
 COLUMNS: Final = ("USER", "DELETED", "BY", "DEVICES", "KEPT UNTIL", "ID")
@@ -125,7 +125,9 @@ def _reason_to_skip(user: "DeletedUser", names: Counter[str]) -> str:
     return "replaced" if user.replaced else "several" if names[user.user_id] > 1 else ""
 
 
-async def _list_deleted_users(client: "Client", output: Output, name: str, since_ms: int) -> "list[DeletedUser]":
+async def _list_deleted_users(
+    client: "InternalClient", output: Output, name: str, since_ms: int
+) -> "list[DeletedUser]":
     found = await client.list_deleted_users(name, since_ms=since_ms)
     if not found and not (await client.get_settings()).deleted_users_days:
         output.note("Deleted users are not kept. To keep them from now on, run:")
@@ -153,7 +155,7 @@ def _print(output: Output, found: "Sequence[DeletedUser]", core: tuple[str, ...]
     output.table(COLUMNS, rows, core, empty="no users to restore")
 
 
-async def _restore_user(client: "Client", name: str, permanent_id: str) -> dict[str, Any]:
+async def _restore_user(client: "InternalClient", name: str, permanent_id: str) -> dict[str, Any]:
     answer = await client.restore_user(name, permanent_id=permanent_id)
     document = {"user_id": name, "restored": True, "enabled": answer.enabled}
     return document | {"awaits_directory": answer.awaits_directory, "devices": answer.devices, "lost": [*answer.lost]}
@@ -178,7 +180,7 @@ async def forget(session: Session, user: UsersArgument) -> ExitCode:
     With --json: {"user_id", "forgotten"}; for several users as `watchword user disable`
     """
 
-    async def forget_user(client: "Client", name: str) -> dict[str, Any]:
+    async def forget_user(client: "InternalClient", name: str) -> dict[str, Any]:
         await client.forget_user(name)
         return {"user_id": name, "forgotten": True}
 

@@ -14,7 +14,7 @@ from watchword.plurals import counted
 
 if TYPE_CHECKING:
     from connectors.directory.configuration import Configuration
-    from watchword.client import Client
+    from watchword.internal_client import InternalClient
 
 directory = group("directory", "Check and synchronize users from Active Directory or LDAP.")
 WAIT_S = 60  # for another run to end; a killed connector's lease has expired by then
@@ -61,14 +61,14 @@ async def check(session: Session, config: InsteadOfSiteOption = None, name: Name
 async def _with_known_phone_order(session: Session, configuration: "Configuration") -> "Configuration":
     """Ask the cluster for the order of phone numbers. The directory can also be checked without a cluster."""
     from connectors.directory.phone_order import with_phone_order
-    from watchword.client import Client
     from watchword.errors import WatchwordError
+    from watchword.internal_client import InternalClient
     from watchword.profile import load_profile
 
     if configuration.options.attributes.phones is not None:
         return configuration
     try:
-        async with Client(load_profile(configuration.profile)) as client:
+        async with InternalClient(load_profile(configuration.profile)) as client:
             return await with_phone_order(client, configuration)
     except WatchwordError:
         if not session.output.as_json:
@@ -286,9 +286,10 @@ async def open_configuration(session: Session, config: Path | None, name: str) -
         yield load_configuration(file)
 
 
-def client_of(configuration: "Configuration") -> "Client":
+def client_of(configuration: "Configuration") -> "InternalClient":
     """A client with the connector's own profile."""
-    from watchword.client import TIMEOUT_S_MAX, Client
+    from watchword.client import TIMEOUT_S_MAX
+    from watchword.internal_client import InternalClient
     from watchword.profile import load_profile
 
-    return Client(load_profile(configuration.profile), timeout_s=TIMEOUT_S_MAX)
+    return InternalClient(load_profile(configuration.profile), timeout_s=TIMEOUT_S_MAX)

@@ -13,7 +13,7 @@ from tools.users.users import UserArgument, users
 from watchword.errors import FailedPrecondition
 
 if TYPE_CHECKING:
-    from watchword.client import Client
+    from watchword.internal_client import InternalClient
 
 
 def register(_app: typer.Typer) -> None:
@@ -47,7 +47,7 @@ async def local(
     return ExitCode.OK
 
 
-async def _check_directories(session: Session, client: "Client", user: str, config: Path | None) -> None:
+async def _check_directories(session: Session, client: "InternalClient", user: str, config: Path | None) -> None:
     """Raises WatchwordError unless each synchronized directory answers that no account has the user's name."""
     from connectors.directory.configuration import load_configuration
     from connectors.directory.explaining import has_account

@@ -18,7 +18,7 @@ from tools.words import name_user
 from watchword.errors import InvalidArgument, Unavailable, WatchwordError
 
 if TYPE_CHECKING:
-    from watchword.client import Client
+    from watchword.internal_client import InternalClient
 
 UsersArgument = Annotated[
     list[str],
@@ -29,7 +29,7 @@ UsersArgument = Annotated[
         autocompletion=user_names,
     ),
 ]
-Change = Callable[["Client", str], Awaitable[dict[str, Any]]]
+Change = Callable[["InternalClient", str], Awaitable[dict[str, Any]]]
 LineOf = Callable[[dict[str, Any]], str]
 
 

@@ -14,7 +14,7 @@ from tools.users.users import UserArgument, users
 from watchword.errors import InvalidArgument
 
 if TYPE_CHECKING:
-    from watchword.client import Client
+    from watchword.internal_client import InternalClient
     from watchword.v1.accounts_pb2 import Approvals
 
 
@@ -72,7 +72,7 @@ async def role(
     return ExitCode.OK
 
 
-async def _list_unapproved_devices(client: "Client", user: str) -> list[str]:
+async def _list_unapproved_devices(client: "InternalClient", user: str) -> list[str]:
     """The ids of the user's devices that need approval."""
     return [token_id for each in await client.list_approvals(user) for token_id in each.token_ids]
 
@@ -130,7 +130,7 @@ async def approve(
     return ExitCode.OK
 
 
-async def _lines(client: "Client", waiting: "Approvals") -> list[str]:
+async def _lines(client: "InternalClient", waiting: "Approvals") -> list[str]:
     tokens = (await client.get_user(waiting.user_id)).tokens
     lines = [f"device {token_view.description(each)}" for each in tokens if each.token_id in waiting.token_ids]
     lines += [f"phone {each}" for each in waiting.token_ids if each.startswith("+")]

@@ -49,7 +49,7 @@ from watchword.errors import InvalidArgument, NotFound, WatchwordError
 from watchword.names import normalised_name
 
 if TYPE_CHECKING:
-    from watchword.client import Client
+    from watchword.internal_client import InternalClient
     from watchword.v1 import administration_pb2 as administration
     from watchword.v1.people_pb2 import Person, Presence
 
@@ -117,7 +117,7 @@ async def add(
     return _answer(session, user_document(added), notes, f"added {added.user_id}; {steps[0]}", *steps[1:])
 
 
-async def _namesakes(client: "Client", user: str) -> list[str]:
+async def _namesakes(client: "InternalClient", user: str) -> list[str]:
     """Return a warning if a user exists with the same name but without the domain."""
     if (name := bare_name(user)) != user and not is_owned(user):
         with suppress(WatchwordError):
@@ -186,7 +186,7 @@ def _answer(session: Session, document: Mapping[str, Any], notes: Sequence[str],
 
 
 async def put_user(
-    client: "Client",
+    client: "InternalClient",
     user: str,
     person: "Person",
     presence: "Presence.ValueType",
@@ -238,7 +238,7 @@ async def show(session: Session, user: UserArgument) -> ExitCode:
     return ExitCode.OK
 
 
-async def _problem_lines(client: "Client", user: str) -> list[str]:
+async def _problem_lines(client: "InternalClient", user: str) -> list[str]:
     """Return the console's text on the user's sign-in problems and disconnects; nothing if the cluster can't say."""
     import shlex
     import textwrap
@@ -363,7 +363,9 @@ def _print_table(session: Session, found: Sequence["administration.User"]) -> No
     )
 
 
-async def _search(client: "Client", text: str, limit: int, page: str) -> tuple[list["administration.User"], str]:
+async def _search(
+    client: "InternalClient", text: str, limit: int, page: str
+) -> tuple[list["administration.User"], str]:
     """Return one page of the console's search, and the token of the next."""
     from watchword.v1.console_pb2 import FindPeopleRequest
 
@@ -387,7 +389,7 @@ async def disable(session: Session, user: UsersArgument) -> ExitCode:
     For example: watchword user disable - < leavers.txt
     """
 
-    async def disable_user(client: "Client", name: str) -> dict[str, Any]:
+    async def disable_user(client: "InternalClient", name: str) -> dict[str, Any]:
         await client.disable_user(name)
         return {"user_id": name, "state": "disabled"}
 
@@ -401,7 +403,7 @@ async def enable(session: Session, user: UsersArgument) -> ExitCode:
     With --json: {"user_id", "state"}; for several users as `watchword user disable`
     """
 
-    async def enable_user(client: "Client", name: str) -> dict[str, Any]:
+    async def enable_user(client: "InternalClient", name: str) -> dict[str, Any]:
         await client.enable_user(name)
         return {"user_id": name, "state": "enabled"}
 
@@ -446,7 +448,7 @@ async def unlock(session: Session, user: UsersArgument) -> ExitCode:
     With --json: {"user_id", "locked"}; for several users as `watchword user disable`
     """
 
-    async def unlock_user(client: "Client", name: str) -> dict[str, Any]:
+    async def unlock_user(client: "InternalClient", name: str) -> dict[str, Any]:
         await client.unlock_user(name)
         return {"user_id": name, "locked": False}
 

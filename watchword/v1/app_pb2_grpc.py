@@ -26,7 +26,8 @@ if _version_not_supported:
 
 
 class AppStub(object):
-    """Missing associated documentation comment in .proto file."""
+    """Internal: For the server of the Watchword app.
+    """
 
     def __init__(self, channel):
         """Constructor.
@@ -72,7 +73,8 @@ class AppStub(object):
 
 
 class AppServicer(object):
-    """Missing associated documentation comment in .proto file."""
+    """Internal: For the server of the Watchword app.
+    """
 
     def BeginActivation(self, request, context):
         """Returns options for the passkey of a new device. Changes nothing, so a page may be reloaded.
@@ -172,7 +174,8 @@ def add_AppServicer_to_server(servicer, server):
 
  # This class is part of an EXPERIMENTAL API.
 class App(object):
-    """Missing associated documentation comment in .proto file."""
+    """Internal: For the server of the Watchword app.
+    """
 
     @staticmethod
     def BeginActivation(request,

@@ -38,6 +38,8 @@ GRPC_GENERATED_VERSION: str
 GRPC_VERSION: str
 
 class AppStub:
+    """Internal: For the server of the Watchword app."""
+
     @_typing.overload
     def __new__(cls, channel: _grpc.Channel) -> _Self: ...
     @_typing.overload
@@ -63,6 +65,8 @@ class AppStub:
 
 @_typing.type_check_only
 class AppAsyncStub(AppStub):
+    """Internal: For the server of the Watchword app."""
+
     def __init__(self, channel: _aio.Channel) -> None: ...
     BeginActivation: _aio.UnaryUnaryMultiCallable[_app_pb2.BeginActivationRequest, _app_pb2.BeginActivationResponse]  # type: ignore[assignment]
     """Returns options for the passkey of a new device. Changes nothing, so a page may be reloaded."""
@@ -84,6 +88,8 @@ class AppAsyncStub(AppStub):
     """Sets or removes the URL to which push messages for this device are sent."""
 
 class AppServicer(metaclass=_abc_1.ABCMeta):
+    """Internal: For the server of the Watchword app."""
+
     @_abc_1.abstractmethod
     def BeginActivation(
         self,

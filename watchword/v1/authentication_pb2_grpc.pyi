@@ -6,8 +6,8 @@ User sign-in: the request has a passcode, and the response has a decision.
 All errors of this package's services have google.rpc details: ErrorInfo with the domain "watchword" and a stable
 reason, and depending on the error BadRequest, RetryInfo, ResourceInfo or PreconditionFailure.
 
-A call whose comment begins with "Internal:" is only for Watchword's own programs. Any release may change or remove
-it, together with its method in the Python client and the messages that no other call uses. All other calls stay.
+A service or a call whose comment begins with "Internal:" is only for Watchword's own programs. Any release may change
+or remove it, together with its method in Python and the messages that no other call uses. All other calls stay.
 """
 
 from collections import abc as _abc

@@ -101,7 +101,7 @@ class ConsoleServicer(object):
     """Missing associated documentation comment in .proto file."""
 
     def SignIn(self, request, context):
-        """Checks and uses up a proof, and opens a session for a user with a role. Failures count as in
+        """Internal: Checks and uses up a proof, and opens a session for a user with a role. Failures count as in
         SelfService.OpenSession. Recovery codes, bypasses and codes from text messages are refused, because other staff
         could have arranged them. A retry with the same request_id gets the same session. SelfService.CloseSession ends it.
         """
@@ -110,22 +110,23 @@ class ConsoleServicer(object):
         raise NotImplementedError('Method not implemented!')
 
     def SetUserRole(self, request, context):
-        """Grants or revokes a user's console role, and ends the user's console sessions. Requires an operator's certificate.
+        """Internal: Grants or revokes a user's console role, and ends the user's console sessions. Requires an operator's
+        certificate.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def ForgetUser(self, request, context):
-        """Erases a deleted user's name and devices now, instead of after former_names_days and deleted_users_days. Requires an
-        operator's certificate. NOT_FOUND if no name is kept.
+        """Internal: Erases a deleted user's name and devices now, instead of after former_names_days and deleted_users_days.
+        Requires an operator's certificate. NOT_FOUND if no name is kept.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def ReviewFraudReport(self, request, context):
-        """Removes a user's fraud report from the overview. It also succeeds if there is none.
+        """Internal: Removes a user's fraud report from the overview. It also succeeds if there is none.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -154,14 +155,14 @@ class ConsoleServicer(object):
         raise NotImplementedError('Method not implemented!')
 
     def ExplainPerson(self, request, context):
-        """Returns a user's sign-in problems and factors, and the actions that the caller may take.
+        """Internal: Returns a user's sign-in problems and factors, and the actions that the caller may take.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def GetOverview(self, request, context):
-        """Returns what is wrong with the cluster and its connectors, and the recent sign-ins by hour.
+        """Internal: Returns what is wrong with the cluster and its connectors, and the recent sign-ins by hour.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -176,7 +177,8 @@ class ConsoleServicer(object):
         raise NotImplementedError('Method not implemented!')
 
     def ListChanges(self, request, context):
-        """Returns the latest changes of the responding node's audit trail, newest first. Only for operators and auditors.
+        """Internal: Returns the latest changes of the responding node's audit trail, newest first. Only for operators and
+        auditors.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

@@ -47,18 +47,20 @@ class ConsoleStub:
     @_typing.overload
     def __new__(cls, channel: _aio.Channel) -> ConsoleAsyncStub: ...
     SignIn: _grpc.UnaryUnaryMultiCallable[_console_pb2.StaffSignInRequest, _console_pb2.StaffSignInResponse]
-    """Checks and uses up a proof, and opens a session for a user with a role. Failures count as in
+    """Internal: Checks and uses up a proof, and opens a session for a user with a role. Failures count as in
     SelfService.OpenSession. Recovery codes, bypasses and codes from text messages are refused, because other staff
     could have arranged them. A retry with the same request_id gets the same session. SelfService.CloseSession ends it.
     """
     SetUserRole: _grpc.UnaryUnaryMultiCallable[_console_pb2.SetUserRoleRequest, _console_pb2.SetUserRoleResponse]
-    """Grants or revokes a user's console role, and ends the user's console sessions. Requires an operator's certificate."""
+    """Internal: Grants or revokes a user's console role, and ends the user's console sessions. Requires an operator's
+    certificate.
+    """
     ForgetUser: _grpc.UnaryUnaryMultiCallable[_console_pb2.ForgetUserRequest, _console_pb2.ForgetUserResponse]
-    """Erases a deleted user's name and devices now, instead of after former_names_days and deleted_users_days. Requires an
-    operator's certificate. NOT_FOUND if no name is kept.
+    """Internal: Erases a deleted user's name and devices now, instead of after former_names_days and deleted_users_days.
+    Requires an operator's certificate. NOT_FOUND if no name is kept.
     """
     ReviewFraudReport: _grpc.UnaryUnaryMultiCallable[_console_pb2.ReviewFraudReportRequest, _console_pb2.ReviewFraudReportResponse]
-    """Removes a user's fraud report from the overview. It also succeeds if there is none."""
+    """Internal: Removes a user's fraud report from the overview. It also succeeds if there is none."""
     RequestBackup: _grpc.UnaryUnaryMultiCallable[_console_pb2.RequestBackupRequest, _console_pb2.RequestBackupResponse]
     """Internal: makes the scheduled backup due. ArchiveStatus shows when it is written. Only for operators.
     FAILED_PRECONDITION with the reason BACKUP_TOO_SOON within five minutes of the last request.
@@ -68,15 +70,17 @@ class ConsoleStub:
     ListGroups: _grpc.UnaryUnaryMultiCallable[_groups_pb2.ListGroupsRequest, _groups_pb2.ListGroupsResponse]
     """Returns groups with their enrollment progress. FindPeople lists their members."""
     ExplainPerson: _grpc.UnaryUnaryMultiCallable[_console_pb2.ExplainPersonRequest, _console_pb2.ExplainPersonResponse]
-    """Returns a user's sign-in problems and factors, and the actions that the caller may take."""
+    """Internal: Returns a user's sign-in problems and factors, and the actions that the caller may take."""
     GetOverview: _grpc.UnaryUnaryMultiCallable[_console_pb2.GetOverviewRequest, _console_pb2.GetOverviewResponse]
-    """Returns what is wrong with the cluster and its connectors, and the recent sign-ins by hour."""
+    """Internal: Returns what is wrong with the cluster and its connectors, and the recent sign-ins by hour."""
     ListSignIns: _grpc.UnaryUnaryMultiCallable[_console_pb2.ListSignInsRequest, _console_pb2.ListSignInsResponse]
     """Returns the latest sign-ins of the responding node's audit trail, newest first. A console session with a scope gets
     only those of its own users, and OUTSIDE_SCOPE if it names another.
     """
     ListChanges: _grpc.UnaryUnaryMultiCallable[_console_pb2.ListChangesRequest, _console_pb2.ListChangesResponse]
-    """Returns the latest changes of the responding node's audit trail, newest first. Only for operators and auditors."""
+    """Internal: Returns the latest changes of the responding node's audit trail, newest first. Only for operators and
+    auditors.
+    """
     GetReport: _grpc.UnaryUnaryMultiCallable[_console_pb2.GetReportRequest, _console_pb2.GetReportResponse]
     """Returns a page of a report. Only for operators and auditors."""
 
@@ -84,18 +88,20 @@ class ConsoleStub:
 class ConsoleAsyncStub(ConsoleStub):
     def __init__(self, channel: _aio.Channel) -> None: ...
     SignIn: _aio.UnaryUnaryMultiCallable[_console_pb2.StaffSignInRequest, _console_pb2.StaffSignInResponse]  # type: ignore[assignment]
-    """Checks and uses up a proof, and opens a session for a user with a role. Failures count as in
+    """Internal: Checks and uses up a proof, and opens a session for a user with a role. Failures count as in
     SelfService.OpenSession. Recovery codes, bypasses and codes from text messages are refused, because other staff
     could have arranged them. A retry with the same request_id gets the same session. SelfService.CloseSession ends it.
     """
     SetUserRole: _aio.UnaryUnaryMultiCallable[_console_pb2.SetUserRoleRequest, _console_pb2.SetUserRoleResponse]  # type: ignore[assignment]
-    """Grants or revokes a user's console role, and ends the user's console sessions. Requires an operator's certificate."""
+    """Internal: Grants or revokes a user's console role, and ends the user's console sessions. Requires an operator's
+    certificate.
+    """
     ForgetUser: _aio.UnaryUnaryMultiCallable[_console_pb2.ForgetUserRequest, _console_pb2.ForgetUserResponse]  # type: ignore[assignment]
-    """Erases a deleted user's name and devices now, instead of after former_names_days and deleted_users_days. Requires an
-    operator's certificate. NOT_FOUND if no name is kept.
+    """Internal: Erases a deleted user's name and devices now, instead of after former_names_days and deleted_users_days.
+    Requires an operator's certificate. NOT_FOUND if no name is kept.
     """
     ReviewFraudReport: _aio.UnaryUnaryMultiCallable[_console_pb2.ReviewFraudReportRequest, _console_pb2.ReviewFraudReportResponse]  # type: ignore[assignment]
-    """Removes a user's fraud report from the overview. It also succeeds if there is none."""
+    """Internal: Removes a user's fraud report from the overview. It also succeeds if there is none."""
     RequestBackup: _aio.UnaryUnaryMultiCallable[_console_pb2.RequestBackupRequest, _console_pb2.RequestBackupResponse]  # type: ignore[assignment]
     """Internal: makes the scheduled backup due. ArchiveStatus shows when it is written. Only for operators.
     FAILED_PRECONDITION with the reason BACKUP_TOO_SOON within five minutes of the last request.
@@ -105,15 +111,17 @@ class ConsoleAsyncStub(ConsoleStub):
     ListGroups: _aio.UnaryUnaryMultiCallable[_groups_pb2.ListGroupsRequest, _groups_pb2.ListGroupsResponse]  # type: ignore[assignment]
     """Returns groups with their enrollment progress. FindPeople lists their members."""
     ExplainPerson: _aio.UnaryUnaryMultiCallable[_console_pb2.ExplainPersonRequest, _console_pb2.ExplainPersonResponse]  # type: ignore[assignment]
-    """Returns a user's sign-in problems and factors, and the actions that the caller may take."""
+    """Internal: Returns a user's sign-in problems and factors, and the actions that the caller may take."""
     GetOverview: _aio.UnaryUnaryMultiCallable[_console_pb2.GetOverviewRequest, _console_pb2.GetOverviewResponse]  # type: ignore[assignment]
-    """Returns what is wrong with the cluster and its connectors, and the recent sign-ins by hour."""
+    """Internal: Returns what is wrong with the cluster and its connectors, and the recent sign-ins by hour."""
     ListSignIns: _aio.UnaryUnaryMultiCallable[_console_pb2.ListSignInsRequest, _console_pb2.ListSignInsResponse]  # type: ignore[assignment]
     """Returns the latest sign-ins of the responding node's audit trail, newest first. A console session with a scope gets
     only those of its own users, and OUTSIDE_SCOPE if it names another.
     """
     ListChanges: _aio.UnaryUnaryMultiCallable[_console_pb2.ListChangesRequest, _console_pb2.ListChangesResponse]  # type: ignore[assignment]
-    """Returns the latest changes of the responding node's audit trail, newest first. Only for operators and auditors."""
+    """Internal: Returns the latest changes of the responding node's audit trail, newest first. Only for operators and
+    auditors.
+    """
     GetReport: _aio.UnaryUnaryMultiCallable[_console_pb2.GetReportRequest, _console_pb2.GetReportResponse]  # type: ignore[assignment]
     """Returns a page of a report. Only for operators and auditors."""
 
@@ -124,7 +132,7 @@ class ConsoleServicer(metaclass=_abc_1.ABCMeta):
         request: _console_pb2.StaffSignInRequest,
         context: _ServicerContext,
     ) -> _typing.Union[_console_pb2.StaffSignInResponse, _abc.Awaitable[_console_pb2.StaffSignInResponse]]:
-        """Checks and uses up a proof, and opens a session for a user with a role. Failures count as in
+        """Internal: Checks and uses up a proof, and opens a session for a user with a role. Failures count as in
         SelfService.OpenSession. Recovery codes, bypasses and codes from text messages are refused, because other staff
         could have arranged them. A retry with the same request_id gets the same session. SelfService.CloseSession ends it.
         """
@@ -135,7 +143,9 @@ class ConsoleServicer(metaclass=_abc_1.ABCMeta):
         request: _console_pb2.SetUserRoleRequest,
         context: _ServicerContext,
     ) -> _typing.Union[_console_pb2.SetUserRoleResponse, _abc.Awaitable[_console_pb2.SetUserRoleResponse]]:
-        """Grants or revokes a user's console role, and ends the user's console sessions. Requires an operator's certificate."""
+        """Internal: Grants or revokes a user's console role, and ends the user's console sessions. Requires an operator's
+        certificate.
+        """
 
     @_abc_1.abstractmethod
     def ForgetUser(
@@ -143,8 +153,8 @@ class ConsoleServicer(metaclass=_abc_1.ABCMeta):
         request: _console_pb2.ForgetUserRequest,
         context: _ServicerContext,
     ) -> _typing.Union[_console_pb2.ForgetUserResponse, _abc.Awaitable[_console_pb2.ForgetUserResponse]]:
-        """Erases a deleted user's name and devices now, instead of after former_names_days and deleted_users_days. Requires an
-        operator's certificate. NOT_FOUND if no name is kept.
+        """Internal: Erases a deleted user's name and devices now, instead of after former_names_days and deleted_users_days.
+        Requires an operator's certificate. NOT_FOUND if no name is kept.
         """
 
     @_abc_1.abstractmethod
@@ -153,7 +163,7 @@ class ConsoleServicer(metaclass=_abc_1.ABCMeta):
         request: _console_pb2.ReviewFraudReportRequest,
         context: _ServicerContext,
     ) -> _typing.Union[_console_pb2.ReviewFraudReportResponse, _abc.Awaitable[_console_pb2.ReviewFraudReportResponse]]:
-        """Removes a user's fraud report from the overview. It also succeeds if there is none."""
+        """Internal: Removes a user's fraud report from the overview. It also succeeds if there is none."""
 
     @_abc_1.abstractmethod
     def RequestBackup(
@@ -187,7 +197,7 @@ class ConsoleServicer(metaclass=_abc_1.ABCMeta):
         request: _console_pb2.ExplainPersonRequest,
         context: _ServicerContext,
     ) -> _typing.Union[_console_pb2.ExplainPersonResponse, _abc.Awaitable[_console_pb2.ExplainPersonResponse]]:
-        """Returns a user's sign-in problems and factors, and the actions that the caller may take."""
+        """Internal: Returns a user's sign-in problems and factors, and the actions that the caller may take."""
 
     @_abc_1.abstractmethod
     def GetOverview(
@@ -195,7 +205,7 @@ class ConsoleServicer(metaclass=_abc_1.ABCMeta):
         request: _console_pb2.GetOverviewRequest,
         context: _ServicerContext,
     ) -> _typing.Union[_console_pb2.GetOverviewResponse, _abc.Awaitable[_console_pb2.GetOverviewResponse]]:
-        """Returns what is wrong with the cluster and its connectors, and the recent sign-ins by hour."""
+        """Internal: Returns what is wrong with the cluster and its connectors, and the recent sign-ins by hour."""
 
     @_abc_1.abstractmethod
     def ListSignIns(
@@ -213,7 +223,9 @@ class ConsoleServicer(metaclass=_abc_1.ABCMeta):
         request: _console_pb2.ListChangesRequest,
         context: _ServicerContext,
     ) -> _typing.Union[_console_pb2.ListChangesResponse, _abc.Awaitable[_console_pb2.ListChangesResponse]]:
-        """Returns the latest changes of the responding node's audit trail, newest first. Only for operators and auditors."""
+        """Internal: Returns the latest changes of the responding node's audit trail, newest first. Only for operators and
+        auditors.
+        """
 
     @_abc_1.abstractmethod
     def GetReport(

@@ -26,7 +26,8 @@ if _version_not_supported:
 
 
 class ErrandsStub(object):
-    """Missing associated documentation comment in .proto file."""
+    """Internal: For the connectors for calls, text messages and notifications.
+    """
 
     def __init__(self, channel):
         """Constructor.
@@ -47,7 +48,8 @@ class ErrandsStub(object):
 
 
 class ErrandsServicer(object):
-    """Missing associated documentation comment in .proto file."""
+    """Internal: For the connectors for calls, text messages and notifications.
+    """
 
     def Attend(self, request, context):
         """Streams the jobs for this lease as they are created. After a reconnect, at any node, the jobs of all open
@@ -93,7 +95,8 @@ def add_ErrandsServicer_to_server(servicer, server):
 
  # This class is part of an EXPERIMENTAL API.
 class Errands(object):
-    """Missing associated documentation comment in .proto file."""
+    """Internal: For the connectors for calls, text messages and notifications.
+    """
 
     @staticmethod
     def Attend(request,

@@ -33,6 +33,8 @@ GRPC_GENERATED_VERSION: str
 GRPC_VERSION: str
 
 class ErrandsStub:
+    """Internal: For the connectors for calls, text messages and notifications."""
+
     @_typing.overload
     def __new__(cls, channel: _grpc.Channel) -> _Self: ...
     @_typing.overload
@@ -54,6 +56,8 @@ class ErrandsStub:
 
 @_typing.type_check_only
 class ErrandsAsyncStub(ErrandsStub):
+    """Internal: For the connectors for calls, text messages and notifications."""
+
     def __init__(self, channel: _aio.Channel) -> None: ...
     Attend: _aio.UnaryStreamMultiCallable[_errands_pb2.AttendRequest, _errands_pb2.Errand]  # type: ignore[assignment]
     """Streams the jobs for this lease as they are created. After a reconnect, at any node, the jobs of all open
@@ -71,6 +75,8 @@ class ErrandsAsyncStub(ErrandsStub):
     """
 
 class ErrandsServicer(metaclass=_abc_1.ABCMeta):
+    """Internal: For the connectors for calls, text messages and notifications."""
+
     @_abc_1.abstractmethod
     def Attend(
         self,

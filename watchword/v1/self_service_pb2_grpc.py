@@ -28,7 +28,8 @@ if _version_not_supported:
 
 
 class SelfServiceStub(object):
-    """Missing associated documentation comment in .proto file."""
+    """Internal: For the portal and the console.
+    """
 
     def __init__(self, channel):
         """Constructor.
@@ -149,7 +150,8 @@ class SelfServiceStub(object):
 
 
 class SelfServiceServicer(object):
-    """Missing associated documentation comment in .proto file."""
+    """Internal: For the portal and the console.
+    """
 
     def OpenSession(self, request, context):
         """Checks and uses up a proof, and opens a session. A rejection counts as in Verify with `without_password`, so it can
@@ -429,7 +431,8 @@ def add_SelfServiceServicer_to_server(servicer, server):
 
  # This class is part of an EXPERIMENTAL API.
 class SelfService(object):
-    """Missing associated documentation comment in .proto file."""
+    """Internal: For the portal and the console.
+    """
 
     @staticmethod
     def OpenSession(request,

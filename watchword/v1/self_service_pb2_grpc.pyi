@@ -42,6 +42,8 @@ GRPC_GENERATED_VERSION: str
 GRPC_VERSION: str
 
 class SelfServiceStub:
+    """Internal: For the portal and the console."""
+
     @_typing.overload
     def __new__(cls, channel: _grpc.Channel) -> _Self: ...
     @_typing.overload
@@ -100,6 +102,8 @@ class SelfServiceStub:
 
 @_typing.type_check_only
 class SelfServiceAsyncStub(SelfServiceStub):
+    """Internal: For the portal and the console."""
+
     def __init__(self, channel: _aio.Channel) -> None: ...
     OpenSession: _aio.UnaryUnaryMultiCallable[_self_service_pb2.OpenSessionRequest, _self_service_pb2.OpenSessionResponse]  # type: ignore[assignment]
     """Checks and uses up a proof, and opens a session. A rejection counts as in Verify with `without_password`, so it can
@@ -154,6 +158,8 @@ class SelfServiceAsyncStub(SelfServiceStub):
     """Forgets one of Self.browsers. A session with one proof may do this."""
 
 class SelfServiceServicer(metaclass=_abc_1.ABCMeta):
+    """Internal: For the portal and the console."""
+
     @_abc_1.abstractmethod
     def OpenSession(
         self,

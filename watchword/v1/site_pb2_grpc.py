@@ -28,7 +28,9 @@ if _version_not_supported:
 
 
 class SiteStub(object):
-    """The cluster reads only `console_url` and the destinations of data from the site file. Clients validate it: see
+    """Internal: For the `watchword` command, the agents and the console.
+
+    The cluster reads only `console_url` and the destinations of data from the site file. Clients validate it: see
     docs/site.md.
     No call returns a secret to anyone but the agent of a machine that runs a service which needs it, except
     that ChangeApplication returns the one that it has generated.
@@ -203,7 +205,9 @@ class SiteStub(object):
 
 
 class SiteServicer(object):
-    """The cluster reads only `console_url` and the destinations of data from the site file. Clients validate it: see
+    """Internal: For the `watchword` command, the agents and the console.
+
+    The cluster reads only `console_url` and the destinations of data from the site file. Clients validate it: see
     docs/site.md.
     No call returns a secret to anyone but the agent of a machine that runs a service which needs it, except
     that ChangeApplication returns the one that it has generated.
@@ -316,7 +320,7 @@ class SiteServicer(object):
         raise NotImplementedError('Method not implemented!')
 
     def RenewExpired(self, request, context):
-        """Internal: Renews the expired certificate of the calling node's agent, or of its client root@NAME. Requires a node's
+        """Renews the expired certificate of the calling node's agent, or of its client root@NAME. Requires a node's
         certificate. PERMISSION_DENIED: NOT_RENEWABLE.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
@@ -366,21 +370,21 @@ class SiteServicer(object):
         raise NotImplementedError('Method not implemented!')
 
     def GetBreakIn(self, request, context):
-        """Internal: Lists what is left to do after a break-in. Roles: operator, auditor.
+        """Lists what is left to do after a break-in. Roles: operator, auditor.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def ChangeBreakIn(self, request, context):
-        """Internal: Records a break-in, confirms a review, or accepts what is left. Role: operator.
+        """Records a break-in, confirms a review, or accepts what is left. Role: operator.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def ReplaceExposed(self, request, context):
-        """Internal: Plans or makes the replacement of users' exposed secrets. Role: operator.
+        """Plans or makes the replacement of users' exposed secrets. Role: operator.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -615,7 +619,9 @@ def add_SiteServicer_to_server(servicer, server):
 
  # This class is part of an EXPERIMENTAL API.
 class Site(object):
-    """The cluster reads only `console_url` and the destinations of data from the site file. Clients validate it: see
+    """Internal: For the `watchword` command, the agents and the console.
+
+    The cluster reads only `console_url` and the destinations of data from the site file. Clients validate it: see
     docs/site.md.
     No call returns a secret to anyone but the agent of a machine that runs a service which needs it, except
     that ChangeApplication returns the one that it has generated.

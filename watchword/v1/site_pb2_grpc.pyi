@@ -29,7 +29,9 @@ GRPC_GENERATED_VERSION: str
 GRPC_VERSION: str
 
 class SiteStub:
-    """The cluster reads only `console_url` and the destinations of data from the site file. Clients validate it: see
+    """Internal: For the `watchword` command, the agents and the console.
+
+    The cluster reads only `console_url` and the destinations of data from the site file. Clients validate it: see
     docs/site.md.
     No call returns a secret to anyone but the agent of a machine that runs a service which needs it, except
     that ChangeApplication returns the one that it has generated.
@@ -82,7 +84,7 @@ class SiteStub:
     Role: operator. A node's certificate may do this for the machine with the node's name.
     """
     RenewExpired: _grpc.UnaryUnaryMultiCallable[_site_pb2.RenewExpiredRequest, _site_pb2.MachineCertificate]
-    """Internal: Renews the expired certificate of the calling node's agent, or of its client root@NAME. Requires a node's
+    """Renews the expired certificate of the calling node's agent, or of its client root@NAME. Requires a node's
     certificate. PERMISSION_DENIED: NOT_RENEWABLE.
     """
     SetMachine: _grpc.UnaryUnaryMultiCallable[_site_pb2.SetMachineRequest, _site_pb2.SetMachineResponse]
@@ -98,11 +100,11 @@ class SiteStub:
     AcknowledgeProblem: _grpc.UnaryUnaryMultiCallable[_problems_pb2.AcknowledgeProblemRequest, _problems_pb2.AcknowledgeProblemResponse]
     """Declares a warning as intended, for a limited time. Role: operator."""
     GetBreakIn: _grpc.UnaryUnaryMultiCallable[_break_in_pb2.GetBreakInRequest, _break_in_pb2.GetBreakInResponse]
-    """Internal: Lists what is left to do after a break-in. Roles: operator, auditor."""
+    """Lists what is left to do after a break-in. Roles: operator, auditor."""
     ChangeBreakIn: _grpc.UnaryUnaryMultiCallable[_break_in_pb2.ChangeBreakInRequest, _break_in_pb2.ChangeBreakInResponse]
-    """Internal: Records a break-in, confirms a review, or accepts what is left. Role: operator."""
+    """Records a break-in, confirms a review, or accepts what is left. Role: operator."""
     ReplaceExposed: _grpc.UnaryUnaryMultiCallable[_break_in_pb2.ReplaceExposedRequest, _break_in_pb2.ReplaceExposedResponse]
-    """Internal: Plans or makes the replacement of users' exposed secrets. Role: operator."""
+    """Plans or makes the replacement of users' exposed secrets. Role: operator."""
     ReportProblems: _grpc.UnaryUnaryMultiCallable[_problems_pb2.ReportProblemsRequest, _problems_pb2.ReportProblemsResponse]
     """Replaces what this node knows of the problems of the caller's machine, without a log entry. Role: agent."""
     RequestCheck: _grpc.UnaryUnaryMultiCallable[_site_pb2.RequestCheckRequest, _site_pb2.RequestCheckResponse]
@@ -124,7 +126,9 @@ class SiteStub:
 
 @_typing.type_check_only
 class SiteAsyncStub(SiteStub):
-    """The cluster reads only `console_url` and the destinations of data from the site file. Clients validate it: see
+    """Internal: For the `watchword` command, the agents and the console.
+
+    The cluster reads only `console_url` and the destinations of data from the site file. Clients validate it: see
     docs/site.md.
     No call returns a secret to anyone but the agent of a machine that runs a service which needs it, except
     that ChangeApplication returns the one that it has generated.
@@ -174,7 +178,7 @@ class SiteAsyncStub(SiteStub):
     Role: operator. A node's certificate may do this for the machine with the node's name.
     """
     RenewExpired: _aio.UnaryUnaryMultiCallable[_site_pb2.RenewExpiredRequest, _site_pb2.MachineCertificate]  # type: ignore[assignment]
-    """Internal: Renews the expired certificate of the calling node's agent, or of its client root@NAME. Requires a node's
+    """Renews the expired certificate of the calling node's agent, or of its client root@NAME. Requires a node's
     certificate. PERMISSION_DENIED: NOT_RENEWABLE.
     """
     SetMachine: _aio.UnaryUnaryMultiCallable[_site_pb2.SetMachineRequest, _site_pb2.SetMachineResponse]  # type: ignore[assignment]
@@ -190,11 +194,11 @@ class SiteAsyncStub(SiteStub):
     AcknowledgeProblem: _aio.UnaryUnaryMultiCallable[_problems_pb2.AcknowledgeProblemRequest, _problems_pb2.AcknowledgeProblemResponse]  # type: ignore[assignment]
     """Declares a warning as intended, for a limited time. Role: operator."""
     GetBreakIn: _aio.UnaryUnaryMultiCallable[_break_in_pb2.GetBreakInRequest, _break_in_pb2.GetBreakInResponse]  # type: ignore[assignment]
-    """Internal: Lists what is left to do after a break-in. Roles: operator, auditor."""
+    """Lists what is left to do after a break-in. Roles: operator, auditor."""
     ChangeBreakIn: _aio.UnaryUnaryMultiCallable[_break_in_pb2.ChangeBreakInRequest, _break_in_pb2.ChangeBreakInResponse]  # type: ignore[assignment]
-    """Internal: Records a break-in, confirms a review, or accepts what is left. Role: operator."""
+    """Records a break-in, confirms a review, or accepts what is left. Role: operator."""
     ReplaceExposed: _aio.UnaryUnaryMultiCallable[_break_in_pb2.ReplaceExposedRequest, _break_in_pb2.ReplaceExposedResponse]  # type: ignore[assignment]
-    """Internal: Plans or makes the replacement of users' exposed secrets. Role: operator."""
+    """Plans or makes the replacement of users' exposed secrets. Role: operator."""
     ReportProblems: _aio.UnaryUnaryMultiCallable[_problems_pb2.ReportProblemsRequest, _problems_pb2.ReportProblemsResponse]  # type: ignore[assignment]
     """Replaces what this node knows of the problems of the caller's machine, without a log entry. Role: agent."""
     RequestCheck: _aio.UnaryUnaryMultiCallable[_site_pb2.RequestCheckRequest, _site_pb2.RequestCheckResponse]  # type: ignore[assignment]
@@ -215,7 +219,9 @@ class SiteAsyncStub(SiteStub):
     """Role: agent."""
 
 class SiteServicer(metaclass=_abc_1.ABCMeta):
-    """The cluster reads only `console_url` and the destinations of data from the site file. Clients validate it: see
+    """Internal: For the `watchword` command, the agents and the console.
+
+    The cluster reads only `console_url` and the destinations of data from the site file. Clients validate it: see
     docs/site.md.
     No call returns a secret to anyone but the agent of a machine that runs a service which needs it, except
     that ChangeApplication returns the one that it has generated.
@@ -353,7 +359,7 @@ class SiteServicer(metaclass=_abc_1.ABCMeta):
         request: _site_pb2.RenewExpiredRequest,
         context: _ServicerContext,
     ) -> _typing.Union[_site_pb2.MachineCertificate, _abc.Awaitable[_site_pb2.MachineCertificate]]:
-        """Internal: Renews the expired certificate of the calling node's agent, or of its client root@NAME. Requires a node's
+        """Renews the expired certificate of the calling node's agent, or of its client root@NAME. Requires a node's
         certificate. PERMISSION_DENIED: NOT_RENEWABLE.
         """
 
@@ -411,7 +417,7 @@ class SiteServicer(metaclass=_abc_1.ABCMeta):
         request: _break_in_pb2.GetBreakInRequest,
         context: _ServicerContext,
     ) -> _typing.Union[_break_in_pb2.GetBreakInResponse, _abc.Awaitable[_break_in_pb2.GetBreakInResponse]]:
-        """Internal: Lists what is left to do after a break-in. Roles: operator, auditor."""
+        """Lists what is left to do after a break-in. Roles: operator, auditor."""
 
     @_abc_1.abstractmethod
     def ChangeBreakIn(
@@ -419,7 +425,7 @@ class SiteServicer(metaclass=_abc_1.ABCMeta):
         request: _break_in_pb2.ChangeBreakInRequest,
         context: _ServicerContext,
     ) -> _typing.Union[_break_in_pb2.ChangeBreakInResponse, _abc.Awaitable[_break_in_pb2.ChangeBreakInResponse]]:
-        """Internal: Records a break-in, confirms a review, or accepts what is left. Role: operator."""
+        """Records a break-in, confirms a review, or accepts what is left. Role: operator."""
 
     @_abc_1.abstractmethod
     def ReplaceExposed(
@@ -427,7 +433,7 @@ class SiteServicer(metaclass=_abc_1.ABCMeta):
         request: _break_in_pb2.ReplaceExposedRequest,
         context: _ServicerContext,
     ) -> _typing.Union[_break_in_pb2.ReplaceExposedResponse, _abc.Awaitable[_break_in_pb2.ReplaceExposedResponse]]:
-        """Internal: Plans or makes the replacement of users' exposed secrets. Role: operator."""
+        """Plans or makes the replacement of users' exposed secrets. Role: operator."""
 
     @_abc_1.abstractmethod
     def ReportProblems(

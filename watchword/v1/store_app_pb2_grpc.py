@@ -26,7 +26,8 @@ if _version_not_supported:
 
 
 class StoreAppStub(object):
-    """Missing associated documentation comment in .proto file."""
+    """Internal: For the server of the apps from the stores.
+    """
 
     def __init__(self, channel):
         """Constructor.
@@ -52,7 +53,8 @@ class StoreAppStub(object):
 
 
 class StoreAppServicer(object):
-    """Missing associated documentation comment in .proto file."""
+    """Internal: For the server of the apps from the stores.
+    """
 
     def EnrolPhone(self, request, context):
         """Registers a phone as an app device, and uses up the activation code. A retry with the same request_id gets the same
@@ -104,7 +106,8 @@ def add_StoreAppServicer_to_server(servicer, server):
 
  # This class is part of an EXPERIMENTAL API.
 class StoreApp(object):
-    """Missing associated documentation comment in .proto file."""
+    """Internal: For the server of the apps from the stores.
+    """
 
     @staticmethod
     def EnrolPhone(request,

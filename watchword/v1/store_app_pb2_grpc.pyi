@@ -31,6 +31,8 @@ GRPC_GENERATED_VERSION: str
 GRPC_VERSION: str
 
 class StoreAppStub:
+    """Internal: For the server of the apps from the stores."""
+
     @_typing.overload
     def __new__(cls, channel: _grpc.Channel) -> _Self: ...
     @_typing.overload
@@ -48,6 +50,8 @@ class StoreAppStub:
 
 @_typing.type_check_only
 class StoreAppAsyncStub(StoreAppStub):
+    """Internal: For the server of the apps from the stores."""
+
     def __init__(self, channel: _aio.Channel) -> None: ...
     EnrolPhone: _aio.UnaryUnaryMultiCallable[_store_app_pb2.EnrolPhoneRequest, _store_app_pb2.EnrolPhoneResponse]  # type: ignore[assignment]
     """Registers a phone as an app device, and uses up the activation code. A retry with the same request_id gets the same
@@ -61,6 +65,8 @@ class StoreAppAsyncStub(StoreAppStub):
     """Answers a sign-in. The same answer has the same result, as with App.Answer."""
 
 class StoreAppServicer(metaclass=_abc_1.ABCMeta):
+    """Internal: For the server of the apps from the stores."""
+
     @_abc_1.abstractmethod
     def EnrolPhone(
         self,

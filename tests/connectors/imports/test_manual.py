@@ -14,7 +14,7 @@ import pytest
 from tests.connectors.imports.fake_tokens import container
 from tests.support.command_lines import Typed, block_of, commands_of
 from tests.support.end_to_end.running import Cluster, Process, wait_for
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 from watchword.profile import load_profile
 from watchword.v1 import people_pb2
 
@@ -129,7 +129,7 @@ def _hand_out(run: Typed, commands: list[str]) -> None:
 
 async def _keep(profile: Path, user: str) -> None:
     """Let another connector, a directory's, keep the user."""
-    async with Client(load_profile(profile)) as client:
+    async with InternalClient(load_profile(profile)) as client:
         lease = await client.acquire_lease("directory", 60)
         change = people_pb2.PersonChange(user_id=user)
         assert await client.put_people([change], lease=people_pb2.HeldLease(name="directory", epoch=lease.epoch)) == [

@@ -12,8 +12,8 @@ from tests.support.services.certificates import client_uri
 from tests.support.services.direct_node import DirectNode
 from tests.support.services.running_server import RunningServer
 from tests.support.web.in_process import BASE, Web, web
-from watchword.client import Client
 from watchword.credentials import Credentials
+from watchword.internal_client import InternalClient
 from watchword.profile import Profile
 from watchword.v1.administration_pb2 import Role
 from watchword.v1.cluster_pb2 import GetStatusResponse
@@ -22,17 +22,17 @@ HOUR_MS = 3600 * 1000
 USERS, REPORT = "Administration/ListUsers", "Console/GetReport"
 
 
-def client_of(server: RunningServer, name: str) -> Client:
+def client_of(server: RunningServer, name: str) -> InternalClient:
     leaf = server.authority.leaf(client_uri(name))
     credentials = Credentials(ca=server.authority.certificate_pem, key=leaf.key_pem, certificate=leaf.certificate_pem)
-    return Client(Profile((server.address,), Path(), Path(), Path()), credentials=credentials)
+    return InternalClient(Profile((server.address,), Path(), Path(), Path()), credentials=credentials)
 
 
 @dataclass
 class Scripts:
     node: DirectNode
-    operator: Client
-    forwarding: Client
+    operator: InternalClient
+    forwarding: InternalClient
     web: Web
 
     async def key(self, name="script", roles=("operator", "frontend"), networks=()):

@@ -19,7 +19,8 @@ from typing import Any
 from tests.support.debian_packages import packages, program
 from tests.support.node_packages import locked_modules
 from watchword import errors
-from watchword.client import TIMEOUT_S, AccessContext, Client
+from watchword.client import TIMEOUT_S, AccessContext
+from watchword.internal_client import InternalClient
 from watchword.profile import load_profile
 
 HERE = Path(__file__).parent
@@ -103,7 +104,7 @@ def _translated() -> Iterator[None]:
 
 
 class _InPython(Opened):
-    def __init__(self, client: Client) -> None:
+    def __init__(self, client: InternalClient) -> None:
         self._client = client
 
     async def has_quorum(self) -> bool:
@@ -172,7 +173,7 @@ class Library:
         if self.language == "python":
             with _translated():
                 profile = load_profile(folder)
-                client = Client(profile, timeout_s=timeout_s or TIMEOUT_S, random=lambda: 0.0)
+                client = InternalClient(profile, timeout_s=timeout_s or TIMEOUT_S, random=lambda: 0.0)
             async with client:
                 yield _InPython(client)
             return

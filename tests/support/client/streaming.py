@@ -12,9 +12,9 @@ from grpc_status import rpc_status
 from cluster.services.errors import CallError
 from tests.support.client.fake_cluster import FakeCluster, FakeNode
 from watchword import errors
-from watchword.client import Client
 from watchword.coalesce import CoalescingVerifier
 from watchword.failover import FailoverPolicy
+from watchword.internal_client import InternalClient
 from watchword.v1.authentication_pb2 import (
     DECISION_ACCEPT,
     DECISION_REJECT,
@@ -28,9 +28,9 @@ from watchword.v1.authentication_pb2 import (
 Batches = Iterator[VerifyBatch]
 
 
-def client_of(cluster: FakeCluster, *, timeout_s: float = 10.0, policy: FailoverPolicy | None = None) -> Client:
+def client_of(cluster: FakeCluster, *, timeout_s: float = 10.0, policy: FailoverPolicy | None = None) -> InternalClient:
     """A client that begins with the first endpoint, and whose waits have no random part."""
-    return Client(cluster.profile(), timeout_s=timeout_s, policy=policy, random=lambda: 0.0)
+    return InternalClient(cluster.profile(), timeout_s=timeout_s, policy=policy, random=lambda: 0.0)
 
 
 def decided(request: VerifyRequest) -> VerifyResult:

@@ -9,8 +9,8 @@ import httpx
 from tests.support.console.fake import CODE, FakeConsoleCluster
 from tests.support.web.browsing import run
 from tests.support.web.in_process import BASE, OWN, web
-from watchword.client import Client
 from watchword.health import Verdict
+from watchword.internal_client import InternalClient
 from watchword.profile import load_profile
 from watchword.v1.administration_pb2 import ROLE_OPERATOR
 
@@ -22,7 +22,7 @@ def console_verdict(profile: Path | str) -> Verdict | None:
     """
 
     async def pages(folder: Path) -> list[str]:
-        async with Client(load_profile(Path(profile))) as client:
+        async with InternalClient(load_profile(Path(profile))) as client:
             door = FakeConsoleCluster(codes={CODE}, role=ROLE_OPERATOR)
             door.with_session = lambda *_, **__: client
             transport = httpx.ASGITransport(web(folder, "[console]\n", door).client.app, client=("192.0.2.1", 1))

@@ -11,7 +11,7 @@ from connectors.directory.configuration import Configuration, load_configuration
 from connectors.directory.run import Comparison, synchronise
 from tests.support.command_lines import commands_of
 from tests.support.end_to_end.running import COMMAND, Cluster
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 from watchword.profile import load_profile
 from watchword.v1.administration_pb2 import User
 
@@ -49,12 +49,12 @@ class Site:
         path.write_text(f'profile = "{connector_profile(self.cluster)}"\nlease = "{self.lease}"\n{top}\n{text}')
         return path
 
-    def client(self) -> Client:
+    def client(self) -> InternalClient:
         """An operator's client."""
         return self.cluster.client()
 
     async def sync(self, configuration: Configuration, *, full: bool = False, by_names: bool = False) -> Comparison:
-        async with Client(load_profile(configuration.profile)) as client:
+        async with InternalClient(load_profile(configuration.profile)) as client:
             return await synchronise(client, configuration, lambda _done, _of: None, full=full, by_names=by_names)
 
     async def users(self) -> dict[str, User]:

@@ -21,8 +21,8 @@ import pyotp
 
 from tests.side_by_side import COPIES, COPY
 from tests.warm_start import COMMAND, OWN_NETWORK, started_copy, usual
-from watchword.client import Client
 from watchword.errors import WatchwordError
+from watchword.internal_client import InternalClient
 from watchword.profile import Profile, load_profile
 from watchword.v1 import administration_pb2
 from watchword.v1.cluster_pb2 import GetStatusResponse
@@ -168,10 +168,12 @@ class Cluster:
     def profile(self) -> Profile:
         return load_profile(self.directory / "client.toml")
 
-    def client(self, timeout_s: float = 10.0, endpoint: int | None = None) -> Client:
+    def client(self, timeout_s: float = 10.0, endpoint: int | None = None) -> InternalClient:
         """A client of all nodes, or of node number `endpoint`, counted from 1."""
         profile = self.profile
-        return Client(profile if endpoint is None else profile.at(profile.endpoints[endpoint - 1]), timeout_s=timeout_s)
+        return InternalClient(
+            profile if endpoint is None else profile.at(profile.endpoints[endpoint - 1]), timeout_s=timeout_s
+        )
 
     def node(self, number: int) -> Path:
         return self.directory / f"node-{number}"
@@ -243,7 +245,7 @@ class Cluster:
                 os.kill(int(text), signal.SIGKILL)
 
 
-async def enrol(client: Client, user: str) -> str:
+async def enrol(client: InternalClient, user: str) -> str:
     """Add a user with an HOTP token of the known secret; returns the token's id.
 
     All users share that secret, so the test may have revoked it for another one.

@@ -27,8 +27,8 @@ from datastore.keys import KeyRing, key_text, new_kek, write_kek_file
 from tests.support.end_to_end.fake_time import faketime
 from tests.support.end_to_end.running import COMMAND, WAIT_S, Process, wait_for
 from tests.support.faults.network import PREFIX, Network, run
-from watchword.client import Client
 from watchword.errors import WatchwordError
+from watchword.internal_client import InternalClient
 from watchword.profile import Profile, load_profile
 from watchword.v1.cluster_pb2 import GetStatusResponse
 
@@ -56,7 +56,7 @@ class Fleet:
         self.digests: dict[tuple[int, int], dict[bytes, str]] = {}
         self._mounts: list[Path] = []
         self._step = directory / "clock-step"
-        self._watcher: Client | None = None
+        self._watcher: InternalClient | None = None
 
     async def __aenter__(self) -> Self:
         try:
@@ -64,7 +64,7 @@ class Fleet:
                 self.network.add(number)
             self.network.add(PROXY_HOST)
             self._make()
-            self._watcher = Client(self.profile(), timeout_s=3.0)
+            self._watcher = InternalClient(self.profile(), timeout_s=3.0)
             for number in self.numbers:
                 self.start(number)
             await self.equal()
@@ -256,7 +256,7 @@ class Fleet:
         await asyncio.gather(*(self._answers(number) for number in self.numbers))
 
     async def _answers(self, number: int) -> None:
-        async with Client(self.profile(str(self.address(number))), timeout_s=ANSWER_S) as client:
+        async with InternalClient(self.profile(str(self.address(number))), timeout_s=ANSWER_S) as client:
             await client.list_users(page_size=1)
 
     async def equal(self) -> None:

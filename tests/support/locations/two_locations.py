@@ -24,7 +24,7 @@ from tests.support.faults import network
 from tests.support.faults.fleet import PORT, Fleet
 from tests.support.radius.asking import SECRET, access_request, proven
 from tests.support.radius.in_process import written
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 
 EAST, WEST = (1, 2), (3,)
 ROUND_TRIP_MS = 80
@@ -89,9 +89,9 @@ class TwoLocations(Fleet):
         finally:
             self.restore_link()
 
-    def client(self, *numbers: int) -> Client:
+    def client(self, *numbers: int) -> InternalClient:
         """An operator's client of these nodes, or of all."""
-        return Client(self.profile(*(str(self.address(each)) for each in numbers)), timeout_s=30)
+        return InternalClient(self.profile(*(str(self.address(each)) for each in numbers)), timeout_s=30)
 
     async def run(self, number: int, *words: object, stdin: str = "") -> Any:
         """Runs a `watchword` command on a host, as an operator, and returns its JSON."""

@@ -17,8 +17,9 @@ from tests.support.services.direct_node import DirectNode, first_state
 from tests.support.services.issuing import EC_KEY, ISSUING, NOW_MS, ROOT, key_pem, request_of
 from tests.support.services.running_server import RunningServer, reason_of
 from watchword import errors
-from watchword.client import TIMEOUT_S_MAX, Client
+from watchword.client import TIMEOUT_S_MAX
 from watchword.failover import FailoverPolicy
+from watchword.internal_client import InternalClient
 from watchword.profile import Profile
 from watchword.v1 import site_pb2 as messages
 from watchword.v1.site_pb2_grpc import SiteStub
@@ -60,7 +61,7 @@ class Site:
         self._numbers = count()
         self.operator = self.client(server.authority.leaf(client_uri("operator")))
 
-    def client(self, leaf: Leaf) -> Client:
+    def client(self, leaf: Leaf) -> InternalClient:
         number = next(self._numbers)
         ca, certificate, key = (self._folder / f"{number}.{name}" for name in ("ca", "crt", "key"))
         for path, data in ((ca, ROOT.chain_pem), (certificate, leaf.certificate_pem), (key, leaf.key_pem)):
@@ -68,7 +69,9 @@ class Site:
             path.write_bytes(data)
         # There is no other node to turn to, and on a busy machine, a further attempt would hash a PIN from the start.
         patient = FailoverPolicy(attempt_s_max=TIMEOUT_S_MAX)
-        client = Client(Profile((self.server.address,), ca, certificate, key), timeout_s=TIMEOUT_S_MAX, policy=patient)
+        client = InternalClient(
+            Profile((self.server.address,), ca, certificate, key), timeout_s=TIMEOUT_S_MAX, policy=patient
+        )
         self._stack.push_async_callback(client.close)
         return client
 
@@ -78,7 +81,7 @@ class Site:
     async def machine(self, name: str, *services: str) -> Leaf:
         return leaf_of(await self.operator.add_machine(name, CSR, services))
 
-    async def program(self, agent: Leaf, *services: str) -> Client:
+    async def program(self, agent: Leaf, *services: str) -> InternalClient:
         return self.client(leaf_of(await self.client(agent).issue_certificate(services, CSR)))
 
     async def open_to(self, leaf: Leaf) -> set[str]:

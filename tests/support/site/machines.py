@@ -10,7 +10,7 @@ import psutil
 
 from tests.support.end_to_end.running import COMMAND, WAIT_S, Process, wait_for
 from tests.support.radius.asking import free_udp_ports
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 from watchword.profile import load_profile
 
 COMMAND_S = 4 * WAIT_S
@@ -127,7 +127,7 @@ class Site:
         return self.command("site", "apply", file)
 
     def client(self):
-        return Client(load_profile(self.directory / self.profile))
+        return InternalClient(load_profile(self.directory / self.profile))
 
     def until_running(self, count):
         """Wait until this many services run."""
