@@ -79,6 +79,10 @@ _SHORT_IN_ITALY: Final = re.compile(r"3\d{8}")  # few mobile numbers have only n
 _SAME_PLAN: Final = {"FR": ("RE", "GP", "MQ", "GF", "YT")}
 
 HOW: Final = worded("write it like +493012345678")
+_NO_COUNTRY: Final = by_place(
+    f"its country is not known: {HOW}; or name the country with --country",
+    on_pages=worded("its country is not known: %(how)s; or enter the country when you upload the file", how=HOW),
+)
 
 
 class NoPhoneNumber(ValueError):
@@ -196,14 +200,7 @@ def _number(text: str, country: str) -> PhoneNumber:
     if digits.startswith("00") and (abroad := _valid(f"+{digits[2:]}", "")):
         return abroad
     if not country:
-        raise CountryUnknown(
-            by_place(
-                f"its country is not known: {HOW}; or name the country with --country",
-                on_pages=worded(
-                    "its country is not known: %(how)s; or enter the country when you upload the file", how=HOW
-                ),
-            )
-        )
+        raise CountryUnknown(_NO_COUNTRY)
     code = phonenumbers.country_code_for_region(country)
     if not code:
         raise NoPhoneNumber(

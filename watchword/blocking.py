@@ -144,6 +144,7 @@ class BlockingClient:
         self.run(call_in_loop())
 
     verify = _make_blocking(Client.verify)
+    begin_passkey = _make_blocking(Client.begin_passkey)
     add_user = _make_blocking(Client.add_user)
     get_user = _make_blocking(Client.get_user)
     find_full_names = _make_blocking(Client.find_full_names)
