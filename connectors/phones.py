@@ -12,7 +12,7 @@ import phonenumbers
 from phonenumbers import NumberParseException, PhoneNumber
 
 from connectors.exponents import written_out
-from connectors.messages import worded
+from connectors.messages import by_place, worded
 
 # The cluster's limits; some countries have valid numbers beyond them.
 DIGITS_MIN: Final = 7
@@ -79,6 +79,10 @@ _SHORT_IN_ITALY: Final = re.compile(r"3\d{8}")  # few mobile numbers have only n
 _SAME_PLAN: Final = {"FR": ("RE", "GP", "MQ", "GF", "YT")}
 
 HOW: Final = worded("write it like +493012345678")
+_NO_COUNTRY: Final = by_place(
+    f"its country is not known: {HOW}; or name the country with --country",
+    on_pages=worded("its country is not known: %(how)s; or enter the country when you upload the file", how=HOW),
+)
 
 
 class NoPhoneNumber(ValueError):
@@ -196,12 +200,15 @@ def _number(text: str, country: str) -> PhoneNumber:
     if digits.startswith("00") and (abroad := _valid(f"+{digits[2:]}", "")):
         return abroad
     if not country:
-        raise CountryUnknown(worded("its country is not known: %(how)s; or name the country with --country", how=HOW))
+        raise CountryUnknown(_NO_COUNTRY)
     code = phonenumbers.country_code_for_region(country)
     if not code:
         raise NoPhoneNumber(
-            worded(
-                "there is no country %(country)s; write --country with two letters, such as DE or GB", country=country
+            by_place(
+                f"there is no country {country}; write --country with two letters, such as DE or GB",
+                on_pages=worded(
+                    "there is no country %(country)s; write two letters, such as DE or GB", country=country
+                ),
             )
         )
     digits = _as_dialled(digits, country)
