@@ -151,6 +151,7 @@ class ClusterViews:
             keys=keys_message(key_status(consensus.state, consensus.keys.kek.id)),
             last_backup=last_backup(consensus.state),
             has_sign_ins=consensus.pace.has_sign_ins,
+            is_busy=consensus.pace.is_busy,
             waiting_changes=consensus.state.count(WAITING_CHANGES),
             outdated_certificates=self.presented.list_outdated(consensus.state),
             refusing_clients=self.refusing.current(),

@@ -186,8 +186,8 @@ class State:
         "access_rules",
         "changed_index",
         "changed_ms",
+        "last_sign_in_count",
         "pseudonyms",
-        "signed_in_ms",
         "vocabulary",
     )
 
@@ -200,7 +200,7 @@ class State:
         self._now_ms = position.stamp_ms  # the log time of the entry that is being applied
         self._store = store
         self._counted: tallies.SignInCounts = Counter()  # the sign-ins of the entry which is being applied
-        self.signed_in_ms = 0  # the time of the last sign-in; it is not stored, and no command depends on it
+        self.last_sign_in_count = 0  # in the last entry; it is not stored, and no command depends on it
         # The last entry that the archive needs at once. These are not stored either.
         self.changed_index = position.index
         self.changed_ms = position.stamp_ms
@@ -379,10 +379,10 @@ class State:
         if self._may_have_stray_ids and self._identity.command_version >= features.UNIQUE_TOKEN_IDS:
             token_ids.drop_stray_ids(self._store)
             self._may_have_stray_ids = False
+        self.last_sign_in_count = sum(self._counted.values())
         if self._counted:
             tallies.commit_counts(self._store, self._counted, now_ms, self._identity.command_version)
             self._counted.clear()
-            self.signed_in_ms = now_ms
         running = digest.extend(before.running_digest, index, term, stamp_ms, group_payloads, _encode(results))
         self._position = Position(index, term, now_ms, running)
         return results

@@ -10,9 +10,9 @@ from itertools import groupby
 from typing import Protocol
 
 from cluster.state.rules.group_lists import LIST_PARTS, digest_of_accounts, part_of
-from connectors.directory.connection import give_way
 from connectors.directory.plan import Action, Change, KnownUser, only_disabling
 from connectors.directory.users import NAME_BYTES_MAX, Problem, Trouble, UserDetails
+from connectors.pace import Pace, Status
 from watchword.client import Client
 from watchword.errors import Unavailable, WatchwordError
 from watchword.v1 import administration_pb2, people_pb2
@@ -21,8 +21,6 @@ PAGE_SIZE = 250
 ASKED = 50  # IDs, and as many names, in one call
 ACCOUNTS_A_CALL = 1_000  # of a list of all memberships
 BATCH = 20  # small, so that sign-ins wait only briefly, and so that even the longest names fit into one call
-PAUSE_FACTOR = 3.0  # after each batch, pause for this multiple of its duration, to give way to sign-ins
-PAUSE_S_MAX = 1.0
 TRIES = 5
 RETRY_S = 2.0
 UNREVIEWED = "?"  # differs from every address in a directory, so the comparison sends that address again
@@ -34,8 +32,8 @@ PRESENCES = {
 }
 
 
-class Cluster(Protocol):
-    """The method of `watchword.client.Client` that changes users."""
+class Cluster(Status, Protocol):
+    """The methods of `watchword.client.Client` that `apply` needs."""
 
     async def put_people(
         self, changes: Sequence[people_pb2.PersonChange], *, lease: people_pb2.HeldLease, holds_disconnects: bool
@@ -45,13 +43,14 @@ class Cluster(Protocol):
 async def all_known(client: Client, source: str) -> AsyncIterator[list[KnownUser]]:
     """All users that a connector manages, page by page, with pauses. `source` is the name of its lease."""
     token = ""
+    pace = Pace(client)
     while True:
         began_s = time.monotonic()
         page = await client.list_users(page_size=PAGE_SIZE, page_token=token, source=source)
         yield [*map(to_known_user, page.users)]
         if not (token := page.next_page_token):
             return
-        await give_way(time.monotonic() - began_s)
+        await pace.pause(began_s)
 
 
 async def list_known_users_among(
@@ -59,13 +58,14 @@ async def list_known_users_among(
 ) -> AsyncIterator[list[KnownUser]]:
     """As `all_known`, with at least the users who have one of these IDs or names. A user may come more than once."""
     asked = [_askable(ids), _askable(names)]
+    pace = Pace(client)
     for start in range(0, most := max(map(len, asked)), ASKED):
         began_s = time.monotonic()
         own_ids, own_names = (each[start : start + ASKED] for each in asked)
         page = await client.list_users(page_size=PAGE_SIZE, source=source, source_ids=own_ids, user_ids=own_names)
         yield [*map(to_known_user, page.users)]
         if start + ASKED < most:
-            await give_way(time.monotonic() - began_s)
+            await pace.pause(began_s)
 
 
 def _askable(values: Iterable[str]) -> list[str]:
@@ -168,6 +168,7 @@ async def apply(
     put_people = partial(cluster.put_people, lease=lease, holds_disconnects=holds_disconnects)
     problems: list[Problem] = []
     done = 0
+    pace = Pace(cluster, monotonic, sleep)
     for batch in batches(changes):
         begun_s = monotonic()
         results = await _put(put_people, batch, sleep)
@@ -179,5 +180,5 @@ async def apply(
         done += len(batch)
         await progress(done)
         if done < len(changes):
-            await sleep(min(PAUSE_S_MAX, PAUSE_FACTOR * (monotonic() - begun_s)))
+            await pace.pause(begun_s)
     return problems

@@ -1,6 +1,5 @@
 """Connections to the directory's servers (LDAP, RFC 4511): encrypted, authenticated, with a timeout for each step."""
 
-import asyncio
 import time
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
@@ -21,27 +20,22 @@ from connectors.ldap import (
 )
 from connectors.ldap_entries import LdapEntry
 from connectors.outgoing import NoServerAnswered
+from connectors.pace import Pace
 from watchword.problems import ACCOUNT_REFUSED
 
 TEMPORARY = frozenset({Code.BUSY, Code.UNAVAILABLE})
-PAUSE_FACTOR = 2.0
-PAUSE_S_MAX = 1.0
 
 Read = TypeVar("Read")
-
-
-async def give_way(worked_s: float) -> None:
-    """Pause between two pages of users, so that sign-ins on the same machine get the processor."""
-    await asyncio.sleep(min(PAUSE_S_MAX, PAUSE_FACTOR * worked_s))
 
 
 class Connection:
     """A connection to one server. Its methods raise DirectoryRefused if the server refuses a request."""
 
-    def __init__(self, session: Session, access: Access, server: str) -> None:
+    def __init__(self, session: Session, access: Access, server: str, pace: Pace | None) -> None:
         self.server = server
         self._session = session
         self._access = access
+        self._pace = pace
         self.is_catalog = endpoint_of(server)[2] in GLOBAL_CATALOG_PORTS
 
     async def search(self, base: str, scope: Scope, filter_text: str, attributes: Sequence[str]) -> list[LdapEntry]:
@@ -63,8 +57,8 @@ class Connection:
         async def take(page: list[LdapEntry], has_more: bool) -> None:
             nonlocal began_s
             found.extend(convert(page))
-            if has_more:
-                await give_way(time.thread_time() - began_s)
+            if has_more and self._pace is not None:
+                await self._pace.pause_after_work(time.thread_time() - began_s)
                 began_s = time.thread_time()
 
         with _refusals(self.server, base):
@@ -78,10 +72,13 @@ class Connection:
         return entries[0] if entries else None
 
 
-async def read_from_any(access: Access, read: Callable[[Connection], Awaitable[Read]]) -> Read:
+async def read_from_any(
+    access: Access, read: Callable[[Connection], Awaitable[Read]], pace: Pace | None = None
+) -> Read:
     """The result of `read` from the first server that answers completely. Raises DirectoryUnavailable if none does.
 
-    A refused login is not tried on the other servers, since some directories would lock the account.
+    A refused login is not tried on the other servers, since some directories would lock the account. With
+    `pace`, searches yield to sign-ins between their pages.
     """
 
     async def ask(server: str) -> Read:
@@ -90,7 +87,7 @@ async def read_from_any(access: Access, read: Callable[[Connection], Awaitable[R
         ) as session:
             with _refusals(server, "bind"):
                 await session.bind(access.bind_name, access.password)
-            return await read(Connection(session, access, server))
+            return await read(Connection(session, access, server, pace))
 
     look_up_ahead(access.servers.list_servers())
     try:

@@ -18,6 +18,7 @@ from connectors.directory.group_entries import names_of
 from connectors.directory.reading import GROUP_NAMES, OVERLAP_S, reader_of
 from connectors.errors import DirectoryRefused, DirectoryUnavailable
 from connectors.ldap_entries import LdapEntry
+from connectors.pace import Pace
 from watchword.client import Client
 from watchword.names import is_visible, normalised_name
 from watchword.v1.people_pb2 import HeldLease
@@ -41,7 +42,7 @@ async def publish_names(client: Client, configuration: Configuration, lease: Hel
 
     with suppress(DirectoryUnavailable):
         try:
-            entries = await read_from_any(configuration.access, read)
+            entries = await read_from_any(configuration.access, read, Pace(client))
         except DirectoryRefused:  # such as by a size limit: the stored names stay, but prove nothing
             await client.put_group_names(lease, {}, is_complete=False)
             return

@@ -29,6 +29,7 @@ from connectors.directory.options import AttributeOptions, ItemOptions
 from connectors.directory.reading import GroupMembers, Reader, reader_of
 from connectors.directory.users import NAME_BYTES_MAX, Trouble
 from connectors.errors import DirectoryRefused, DirectoryUnavailable
+from connectors.pace import Pace
 from watchword.client import Client
 from watchword.names import is_visible, normalised_name
 from watchword.v1.groups_pb2 import BoundGroup
@@ -99,14 +100,15 @@ async def follow_groups(
     before = {each.name: each for each in wanted.reported}
     was_bound = {each.name: each for each in wanted.bound}
     last_digest, _, position = since.partition("/")
-    read = await _read(configuration, wanted, position, by_names=by_names)
+    pace = Pace(client)
+    read = await _read(configuration, wanted, position, pace, by_names=by_names)
     if read.newer:
         mark = await _mark_of(client, lease, read, wanted.reported)
         is_bound = all(each == was_bound.get(name, BoundGroup(name=name)) for name, each in read.bound.items())
         if is_bound and mark.startswith(f"{last_digest}/") and await _are_stored(client, configuration, lease, read):
             await client.report_groups(lease.name, lease.epoch, wanted.reported)
             return Followed([], mark)
-        read = await _read(configuration, wanted, "", by_names=by_names)
+        read = await _read(configuration, wanted, "", pace, by_names=by_names)
     found = read.found
     bound = read.bound
     missing = [each for each in read.missing if each.id or before.get(each.name, RuleGroup()).exists]
@@ -229,7 +231,9 @@ def _is_unread(members: Found) -> bool:
     return members.has_hidden if isinstance(members, GroupMembers) else members is not None
 
 
-async def _read(configuration: Configuration, wanted: GetWantedGroupsResponse, since: str, *, by_names: bool) -> _Read:
+async def _read(
+    configuration: Configuration, wanted: GetWantedGroupsResponse, since: str, pace: Pace, *, by_names: bool
+) -> _Read:
     """Read each group from the first server that answers for it. A group that none does costs only its own members.
 
     A group that can't be read is not missing, and its binding doesn't change. `since` is an earlier `position`.
@@ -268,7 +272,7 @@ async def _read(configuration: Configuration, wanted: GetWantedGroupsResponse, s
 
     while waiting:
         try:
-            await read_from_any(configuration.access, read)
+            await read_from_any(configuration.access, read, pace)
         except (DirectoryRefused, DirectoryUnavailable) as error:
             if not stopped or isinstance(error, DirectoryRefused):
                 result.found.update(dict.fromkeys(waiting, error.message))

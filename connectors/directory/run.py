@@ -44,6 +44,7 @@ from connectors.directory.unmatched import watch_accounts
 from connectors.directory.users import Problem, Trouble
 from connectors.errors import DirectoryRefused
 from connectors.lease import run_under_lease
+from connectors.pace import Pace
 from watchword.client import Client
 from watchword.errors import WatchwordError
 from watchword.v1.people_pb2 import HeldLease, LockoutPolicy
@@ -111,7 +112,7 @@ async def compare(
         configuration.access.servers.reset()
     since = memory.mark if not full and can_read_changes(options) else None
     read = partial(_read, configuration, since, have_worked=memory.options == options_digest(options))
-    reader, mark, found, examined, policy = await read_from_any(configuration.access, read)
+    reader, mark, found, examined, policy = await read_from_any(configuration.access, read, Pace(client))
     problems = [*reader.problems] if examined is None else []
     if reader.possible or hides_changes(options, found):
         mark = ""  # the next run compares all users

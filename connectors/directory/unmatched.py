@@ -18,6 +18,7 @@ from connectors.directory.reading import reader_of
 from connectors.directory.users import Entry, Problem, Trouble
 from connectors.errors import DirectoryRefused, DirectoryUnavailable
 from connectors.ldap_entries import domain_of
+from connectors.pace import Pace
 from watchword.client import Client
 from watchword.names import normalised_name
 from watchword.v1 import identities_pb2 as identities
@@ -41,7 +42,7 @@ async def watch_accounts(
 async def _watch(client: Client, configuration: Configuration, lease: HeldLease, *, by_names: bool) -> list[Problem]:
     if not (names := await client.select_users(identities.USER_SELECTION_UNMATCHED)):
         return []
-    entries = await read_from_any(configuration.access, partial(_read, configuration.options, names))
+    entries = await read_from_any(configuration.access, partial(_read, configuration.options, names), Pace(client))
     named = entries_by_name(names, entries, _name_attributes(configuration.options))
     found = {name: state_of(own) for name, own in named.items()}
     for start in range(0, len(names), BATCH):

@@ -34,8 +34,14 @@ _RECOVERY = (
     (
         "idle_node_pauses",
         editing(Pace.pause, "self.has_sign_ins", "True"),
-        "node/test_pace.py::test_work_pauses_in_proportion_while_users_sign_in_and_otherwise_not_at_all",
+        "node/test_pace.py::test_work_does_not_yield_to_other_calls",
         "an idle node has paused",
+    ),
+    (
+        "one_sign_in_slows_a_backup",
+        editing(Pace.pause, "self._has_loop_worked()", "True"),
+        "node/test_pace.py::test_work_yields_during_a_sign_in_and_not_afterward",
+        "a sign-in that was over",
     ),
     ("snapshot_waits_behind_pauses", editing(DataFiles.take_over, "self.hurry()", "pass"), _TRANSFER, "behind pauses"),
     (

@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from cluster.node.pace import PAUSE_FACTOR, PAUSE_S_MAX, SIGN_INS_WITHIN_S, Pace
+from cluster.node.pace import PAUSE_FACTOR, PAUSE_S_MAX, QUIET_S, SIGN_INS_WITHIN_S, Pace, make_thread_clock
 from cluster.state.core.codec import pack
 from cluster.state.core.names import client_prefix
 from cluster.state.core.records import Role
@@ -17,23 +17,76 @@ from tests.node.lone import BARRIER, Lone
 from tests.support.node.directories import close, make_cluster, opened
 
 
-def test_work_pauses_in_proportion_while_users_sign_in_and_otherwise_not_at_all():
-    now_s, used_s, slept = 100.0, 0.0, []
-    pace = Pace(lambda: now_s, lambda: used_s, slept.append)
+class Worker:
+    """A thread beside an event loop, which works for `loop_work_s` more seconds whenever it can."""
 
-    def work(seconds):
-        nonlocal used_s
-        used_s += seconds
-        pace.pause()
+    def __init__(self):
+        self.now_s = 100.0
+        self.used_s = 0.0
+        self.loop_used_s = 0.0
+        self.loop_work_s = 0.0
+        self.pace = Pace(lambda: self.now_s, lambda: self.loop_used_s, lambda: self.used_s, self._pass_time)
 
-    work(3)
-    assert not slept, "an idle node has paused"
-    pace.note_sign_in()
-    for each in (0.001, 0.002, 3):
-        work(each)
-    now_s += SIGN_INS_WITHIN_S
-    work(0.001)
-    assert slept == pytest.approx([PAUSE_FACTOR * 0.001, PAUSE_FACTOR * 0.002, PAUSE_S_MAX])
+    def _pass_time(self, seconds):
+        self.now_s += seconds
+        done_s = min(seconds, self.loop_work_s)
+        self.loop_work_s -= done_s
+        self.loop_used_s += done_s
+
+    def work(self, milliseconds):
+        """Return the seconds that it has slept."""
+        began_s = self.now_s
+        for _ in range(milliseconds):
+            self.used_s += 0.001
+            self._pass_time(0.001)
+            self.pace.pause()
+        return round(self.now_s - began_s - milliseconds / 1000, 6)
+
+
+def test_work_does_not_yield_to_other_calls():
+    worker = Worker()
+    worker.loop_work_s = 10.0
+    assert worker.work(1000) == 0, "an idle node has paused"
+    worker.pace.note_sign_ins(1)
+    worker.now_s += SIGN_INS_WITHIN_S
+    assert worker.work(1000) == 0
+
+
+def test_work_yields_during_a_sign_in_and_not_afterward():
+    worker = Worker()
+    worker.pace.note_sign_ins(1)
+    assert worker.work(1000) == 0, "it has paused for a sign-in that was over"
+    worker.loop_work_s = 0.011
+    assert worker.work(1) == pytest.approx(0.010 + QUIET_S), "it has not slept until the loop was quiet"
+    assert worker.work(1000) == 0
+
+
+def test_under_overload_work_takes_a_quarter_of_the_time():
+    worker = Worker()
+    worker.pace.note_sign_ins(1)
+    worker.work(1000)
+    worker.loop_work_s = 10.0
+    assert worker.work(1) == pytest.approx(PAUSE_S_MAX, abs=QUIET_S), "a quiet time has earned a long pause"
+    assert worker.work(500) == pytest.approx(PAUSE_FACTOR * 0.5, rel=0.01)
+
+
+@pytest.mark.parametrize(("a_second", "is_busy"), [(10, False), (20, True)])
+@pytest.mark.parametrize("in_one_entry", [1, 10])
+def test_a_node_is_busy_only_while_many_users_sign_in(a_second, is_busy, in_one_entry):
+    worker = Worker()
+    assert not worker.pace.is_busy
+    for _ in range(30 * a_second // in_one_entry):
+        worker.now_s += in_one_entry / a_second
+        worker.pace.note_sign_ins(in_one_entry)
+    assert worker.pace.is_busy == is_busy
+    worker.now_s += SIGN_INS_WITHIN_S
+    assert not worker.pace.is_busy
+
+
+async def test_a_worker_reads_the_processor_time_of_the_loop_and_not_its_own():
+    loop_time = make_thread_clock()
+    before_s = time.thread_time()
+    assert before_s <= await asyncio.to_thread(loop_time) <= time.thread_time()
 
 
 async def test_a_sign_in_slows_the_work_down_and_other_entries_do_not(tmp_path):

@@ -566,6 +566,7 @@ class GetStatusResponse(_message.Message):
     KEYS_FIELD_NUMBER: _builtins.int
     LAST_BACKUP_FIELD_NUMBER: _builtins.int
     HAS_SIGN_INS_FIELD_NUMBER: _builtins.int
+    IS_BUSY_FIELD_NUMBER: _builtins.int
     UNSAFE_SETTINGS_FIELD_NUMBER: _builtins.int
     WAITING_CHANGES_FIELD_NUMBER: _builtins.int
     FAILED_SERVERS_FIELD_NUMBER: _builtins.int
@@ -590,7 +591,9 @@ class GetStatusResponse(_message.Message):
     command_version: _builtins.int
     """The newest version of commands that the cluster uses."""
     has_sign_ins: _builtins.bool
-    """Whether a user has tried to sign in within the last five seconds. If so, imports pause longer between batches."""
+    """Whether a user has tried to sign in within the last five seconds."""
+    is_busy: _builtins.bool
+    """Whether so many users sign in that bulk work should pause between its batches, as imports do. Absent before 0.11.0."""
     waiting_changes: _builtins.int
     """The number of staff members with a directory change pending approval. Front ends and connectors don't get it."""
     preferred_location: _builtins.str
@@ -668,6 +671,7 @@ class GetStatusResponse(_message.Message):
         keys: _keys_pb2.KeyStatus | None = ...,
         last_backup: Global___LastBackup | None = ...,
         has_sign_ins: _builtins.bool = ...,
+        is_busy: _builtins.bool | None = ...,
         unsafe_settings: _abc.Iterable[Global___UnsafeSetting] | None = ...,
         waiting_changes: _builtins.int = ...,
         failed_servers: _abc.Iterable[Global___FailedServer] | None = ...,
@@ -680,16 +684,20 @@ class GetStatusResponse(_message.Message):
         outdated_certificates: _abc.Iterable[Global___OutdatedCertificate] | None = ...,
         refusing_clients: _abc.Iterable[Global___RefusingClient] | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["_failure_tolerance", b"_failure_tolerance", "_pins_required", b"_pins_required", "failure_tolerance", b"failure_tolerance", "incarnation", b"incarnation", "keys", b"keys", "last_backup", b"last_backup", "node", b"node", "pins_required", b"pins_required", "trial", b"trial"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_failure_tolerance", b"_failure_tolerance", "_is_busy", b"_is_busy", "_pins_required", b"_pins_required", "failure_tolerance", b"failure_tolerance", "incarnation", b"incarnation", "is_busy", b"is_busy", "keys", b"keys", "last_backup", b"last_backup", "node", b"node", "pins_required", b"pins_required", "trial", b"trial"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_failure_tolerance", b"_failure_tolerance", "_pins_required", b"_pins_required", "cluster_id", b"cluster_id", "command_version", b"command_version", "drained_machine", b"drained_machine", "failed_servers", b"failed_servers", "failure_tolerance", b"failure_tolerance", "has_sign_ins", b"has_sign_ins", "incarnation", b"incarnation", "keys", b"keys", "last_backup", b"last_backup", "leader", b"leader", "leader_member_id", b"leader_member_id", "leases", b"leases", "loads", b"loads", "locations", b"locations", "node", b"node", "outdated_certificates", b"outdated_certificates", "peers", b"peers", "pins_required", b"pins_required", "preferred_location", b"preferred_location", "quorum", b"quorum", "refusing_clients", b"refusing_clients", "trial", b"trial", "unsafe_settings", b"unsafe_settings", "waiting_changes", b"waiting_changes", "wall_ms", b"wall_ms"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_failure_tolerance", b"_failure_tolerance", "_is_busy", b"_is_busy", "_pins_required", b"_pins_required", "cluster_id", b"cluster_id", "command_version", b"command_version", "drained_machine", b"drained_machine", "failed_servers", b"failed_servers", "failure_tolerance", b"failure_tolerance", "has_sign_ins", b"has_sign_ins", "incarnation", b"incarnation", "is_busy", b"is_busy", "keys", b"keys", "last_backup", b"last_backup", "leader", b"leader", "leader_member_id", b"leader_member_id", "leases", b"leases", "loads", b"loads", "locations", b"locations", "node", b"node", "outdated_certificates", b"outdated_certificates", "peers", b"peers", "pins_required", b"pins_required", "preferred_location", b"preferred_location", "quorum", b"quorum", "refusing_clients", b"refusing_clients", "trial", b"trial", "unsafe_settings", b"unsafe_settings", "waiting_changes", b"waiting_changes", "wall_ms", b"wall_ms"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__failure_tolerance: _TypeAlias = _typing.Literal["failure_tolerance"]  # noqa: Y015
     _WhichOneofArgType__failure_tolerance: _TypeAlias = _typing.Literal["_failure_tolerance", b"_failure_tolerance"]  # noqa: Y015
+    _WhichOneofReturnType__is_busy: _TypeAlias = _typing.Literal["is_busy"]  # noqa: Y015
+    _WhichOneofArgType__is_busy: _TypeAlias = _typing.Literal["_is_busy", b"_is_busy"]  # noqa: Y015
     _WhichOneofReturnType__pins_required: _TypeAlias = _typing.Literal["pins_required"]  # noqa: Y015
     _WhichOneofArgType__pins_required: _TypeAlias = _typing.Literal["_pins_required", b"_pins_required"]  # noqa: Y015
     @_typing.overload
     def WhichOneof(self, oneof_group: _WhichOneofArgType__failure_tolerance) -> _WhichOneofReturnType__failure_tolerance | None: ...
+    @_typing.overload
+    def WhichOneof(self, oneof_group: _WhichOneofArgType__is_busy) -> _WhichOneofReturnType__is_busy | None: ...
     @_typing.overload
     def WhichOneof(self, oneof_group: _WhichOneofArgType__pins_required) -> _WhichOneofReturnType__pins_required | None: ...
 

@@ -36,7 +36,7 @@ from cluster.node.consensus.proposer import Proposer, ProposerLimits
 from cluster.node.consensus.state_machine import StateMachineAdapter
 from cluster.node.consensus.versions import VersionReporter
 from cluster.node.offload import WorkerThread
-from cluster.node.pace import Pace
+from cluster.node.pace import Pace, make_thread_clock
 from cluster.node.progress import ProgressFile
 from cluster.node.storage.data_files import DataFiles
 from cluster.node.storage.opened_node import OpenedNode
@@ -103,7 +103,7 @@ class Consensus:
         self._file_worker = WorkerThread("files")
         self._hash_worker = WorkerThread("records")
         self._transfer_worker = WorkerThread("transfers")
-        self.pace = Pace(clock.monotonic)
+        self.pace = Pace(clock.monotonic, make_thread_clock())
         self.proposer: Proposer[Result] = Proposer(
             limits=ProposerLimits(),
             pack=self._pack,
@@ -387,8 +387,8 @@ class Consensus:
     def _on_entry_applied(self, index: int, stamp_ms: int, results: Sequence[Sequence[Result]]) -> None:
         self.observation.on_entry_applied(index, stamp_ms, results, self.state)
         self._comparisons.on_entry_applied()
-        if self.state.signed_in_ms >= stamp_ms:
-            self.pace.note_sign_in()
+        if self.state.last_sign_in_count:
+            self.pace.note_sign_ins(self.state.last_sign_in_count)
 
     def _on_sync(self) -> None:
         self._call_or_fail(self.engine.on_journal_synced)

@@ -8,15 +8,16 @@ from dataclasses import replace
 from functools import partial
 from typing import Final, Protocol
 
+from connectors.imports.batching import CHANGED_MAX, batches, with_retries
 from connectors.imports.errors import Problem
 from connectors.imports.line_lists import WARNING_LINES_MAX, lines_in_words, with_more
-from connectors.imports.pace import CHANGED_MAX, Pace, batches, with_retries
 from connectors.imports.plan import SKIPPED, UNCHANGED, Confirm, Outcome, Plan, Progress, Report
 from connectors.imports.tokens.assignments import Assigner, Assignments
 from connectors.imports.tokens.checks import limit_errors
 from connectors.imports.tokens.model import ALGORITHMS, TYPES, FoundToken, TokenFile, valid
 from connectors.imports.tokens.owners import OwnerCalls, Owners
 from connectors.messages import joined, labeled, message_of, worded
+from connectors.pace import Pace
 from watchword.errors import NotFound, WatchwordError
 from watchword.names import normalised_name
 from watchword.token_calls import TOKENS_MAX, DeletedToken, StoredToken

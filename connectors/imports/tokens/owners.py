@@ -12,10 +12,11 @@ from functools import partial
 from operator import attrgetter
 from typing import Final, Protocol, TypeVar
 
+from connectors.imports.batching import CHANGED_MAX, with_retries
 from connectors.imports.errors import Problem
-from connectors.imports.pace import CHANGED_MAX, Pace, Status, with_retries
 from connectors.imports.plan import Plan, Report
 from connectors.imports.tokens.model import FoundPhone, FoundToken
+from connectors.pace import Pace, Status
 from factors import pin as pins
 from watchword.errors import FailedPrecondition, InvalidArgument, NotFound, WatchwordError
 from watchword.names import normalised_name

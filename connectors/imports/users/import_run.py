@@ -11,8 +11,8 @@ from hashlib import sha256
 from operator import attrgetter
 from typing import Final, NamedTuple, Protocol
 
+from connectors.imports.batching import CHANGED_MAX, RETRIES_S, batches, with_retries
 from connectors.imports.errors import FileRefused, MailWaits, Problem, Skipped
-from connectors.imports.pace import CHANGED_MAX, RETRIES_S, Pace, batches, with_retries
 from connectors.imports.plan import Confirm, Outcome, Plan, Progress, Report
 from connectors.imports.tables.source import SourceFile
 from connectors.imports.users.checked_rows import CheckedRows
@@ -22,6 +22,7 @@ from connectors.imports.users.mapping import UserTable
 from connectors.imports.users.review import Review, Users
 from connectors.imports.users.rows import UserRow, UserRows
 from connectors.messages import worded
+from connectors.pace import Pace
 from watchword.errors import WatchwordError
 from watchword.people_calls import CHANGES_MAX, PlannedChange
 from watchword.v1.people_pb2 import HeldLease, Person, PersonChange

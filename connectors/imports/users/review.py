@@ -4,9 +4,9 @@ from collections.abc import Awaitable, Callable, Iterable, Iterator
 from functools import partial
 from typing import Final, Protocol
 
+from connectors.imports.batching import with_retries
 from connectors.imports.errors import FileRefused, Problem, Skipped
 from connectors.imports.line_lists import LineList
-from connectors.imports.pace import Pace, Status, with_retries
 from connectors.imports.plan import Plan
 from connectors.imports.tables.cells import plain
 from connectors.imports.tables.column_map import mapping_as_options
@@ -18,6 +18,7 @@ from connectors.imports.users.duplicates import DuplicateFinder
 from connectors.imports.users.mapping import UserTable
 from connectors.imports.users.rows import UserRow, UserRows
 from connectors.messages import worded
+from connectors.pace import Pace, Status
 from watchword.people_calls import PlannedChange
 from watchword.v1.administration_pb2 import ListUsersResponse
 from watchword.v1.people_pb2 import Person

@@ -10,6 +10,7 @@ from connectors.directory.cluster import BATCH, TRIES, apply
 from connectors.directory.plan import Action, Change
 from connectors.directory.users import Problem, Trouble
 from watchword.errors import FailedPrecondition, NoQuorum, WatchwordError
+from watchword.v1.cluster_pb2 import GetStatusResponse
 from watchword.v1.people_pb2 import HeldLease, PersonChange
 
 
@@ -19,6 +20,7 @@ class FakeCluster:
     def __init__(self, silent: int = 0) -> None:
         self.now_s = 0.0
         self.silent = silent
+        self.is_busy = True
         self.added: list[str] = []
         self.waits: list[float] = []
 
@@ -32,6 +34,9 @@ class FakeCluster:
             raise NoQuorum("no majority")
         self.added += [change.user_id for change in changes]
         return [FailedPrecondition("not yours") if change.user_id == "3" else None for change in changes]
+
+    async def get_status(self) -> GetStatusResponse:
+        return GetStatusResponse(is_busy=self.is_busy)
 
     async def sleep(self, seconds: float) -> None:
         self.waits.append(seconds)
@@ -58,6 +63,13 @@ async def test_pauses_between_batches_and_refusals_of_single_users() -> None:
     assert told == [BATCH, 2 * BATCH, 2 * BATCH + 1]
     assert len(cluster.waits) == 2, "a pause after the last batch"
     assert min(cluster.waits) >= 0.3
+
+
+async def test_no_pauses_unless_the_cluster_is_busy() -> None:
+    cluster = FakeCluster()
+    cluster.is_busy = False
+    await cluster.apply(CHANGES)
+    assert not any(cluster.waits)
 
 
 async def test_retries_end_if_the_cluster_stays_unavailable() -> None:

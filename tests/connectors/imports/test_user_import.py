@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
+from connectors.imports.batching import CHANGED_MAX
 from connectors.imports.errors import FileRefused, MailWaits, Problem
-from connectors.imports.pace import CHANGED_MAX, PAUSE_S_MAX
 from connectors.imports.plan import Outcome
 from connectors.imports.tables.source import SourceFile
 from connectors.imports.users import duplicates
@@ -17,8 +17,10 @@ from connectors.imports.users.checkpoint import Checkpoint
 from connectors.imports.users.import_run import PROBLEMS_MAX, UserImport
 from connectors.imports.users.mapping import UserMapping, read_users
 from connectors.imports.users.review import SECOND_USER
+from connectors.pace import PAUSE_S_MAX
 from tests.connectors.imports.fake_users import Cluster
 from watchword.errors import Unavailable
+from watchword.v1.cluster_pb2 import GetStatusResponse
 
 
 async def run(path: Path, cluster: Cluster, *, partial: bool = False) -> tuple[Outcome, list[Problem]]:
@@ -174,12 +176,18 @@ async def test_the_pause_after_an_outage_is_short(tmp_path: Path) -> None:
     path = written(tmp_path / "a.csv", "anna")
     times, pauses = iter([0.0, 300.0]), []
 
+    class BusyCluster(Cluster):
+        async def get_status(self) -> GetStatusResponse:
+            return GetStatusResponse(is_busy=True)
+
     async def sleep(seconds: float) -> None:
         pauses.append(seconds)
 
     with SourceFile(path) as source:
-        work = UserImport(source, read_users(source, UserMapping()), print, monotonic=lambda: next(times), sleep=sleep)
-        await work.change(Cluster(), Checkpoint.load_or_create(path, work.identity("", partial=False)), None)
+        work = UserImport(
+            source, read_users(source, UserMapping()), print, monotonic=lambda: next(times, 300.0), sleep=sleep
+        )
+        await work.change(BusyCluster(), Checkpoint.load_or_create(path, work.identity("", partial=False)), None)
     assert pauses == [PAUSE_S_MAX]
 
 
