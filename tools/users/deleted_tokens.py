@@ -1,25 +1,22 @@
 """`watchword token restore`."""
 
-from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, Annotated, Any, Final
 
 import typer
 
-from tools.output import ExitCode, Output, error_document, exit_code_of
+from tools.output import ExitCode, Output
 from tools.prompt import ask_to_confirm
 from tools.session import Session, command
 from tools.times import moment, moment_ms
-from tools.users.several_users import TOKEN_IDS, entries_in
+from tools.users.several_users import TOKEN_IDS, ListResult, change_each, entries_in
 from tools.users.token_view import token_document
 from tools.users.tokens import tokens
-from watchword.errors import Unavailable, WatchwordError
 
 if TYPE_CHECKING:
     from watchword.client import Client
     from watchword.v1.administration_pb2 import DeletedToken
 
-USERS_AT_ONCE: Final = 16  # whose tokens are restored concurrently; sign-ins share the cluster's queue with them
 COLUMNS: Final = ("USER", "DEVICE", "LAST USED", "DELETED", "BY", "TOKEN", "ADDED", "KEPT UNTIL")
 CORE: Final = COLUMNS[:5]
 NOT_KEPT: Final = "not_kept"
@@ -34,16 +31,6 @@ SKIPPED: Final = {
     "staff": "the user is a staff member; restore it by its ID",
     "enrolled_again": "the user has enrolled again; if needed, restore it by its ID",
 }
-
-
-@dataclass
-class _Outcome:
-    """The JSON documents of the restored tokens and of the errors, and the exit code of the first error."""
-
-    restored: list[dict[str, Any]] = field(default_factory=list)
-    failed: list[dict[str, Any]] = field(default_factory=list)
-    code: ExitCode = ExitCode.OK
-    outage: Unavailable | None = None
 
 
 def register(_app: typer.Typer) -> None:
@@ -110,8 +97,8 @@ async def restore(
         return ExitCode.OK if dry_run else ExitCode.REJECTED
 
     outcome = await _restore_all(session, planned, chosen_by_id=bool(chosen_ids))
-    document |= {"tokens": outcome.restored, "failed": outcome.failed}
-    output.answer(document, f"restored {_format_token_count(len(outcome.restored))}")
+    document |= {"tokens": outcome.done, "failed": outcome.failed}
+    output.answer(document, f"restored {_format_token_count(len(outcome.done))}")
     return outcome.code or (ExitCode.REJECTED if skipped else ExitCode.OK)
 
 
@@ -197,48 +184,28 @@ def _format_token_count(count: int) -> str:
     return "1 token" if count == 1 else f"{count:,} tokens"
 
 
-async def _restore_all(session: Session, planned: "Sequence[DeletedToken]", *, chosen_by_id: bool) -> _Outcome:
-    """Restore several users' tokens at a time.
+async def _restore_all(session: Session, planned: "Sequence[DeletedToken]", *, chosen_by_id: bool) -> ListResult:
+    """Restore the first token of every user, then the second ones, and so on.
 
     Those of one user return in the order of their deletion. Otherwise a later one could look like a new enrollment.
     """
-    import asyncio
+    by_id = {deleted.token.token_id: deleted for deleted in planned}
 
-    by_user: dict[str, list[DeletedToken]] = {}
-    for deleted in planned:
-        by_user.setdefault(deleted.token.user_id or deleted.token.token_id, []).append(deleted)
-    outcome = _Outcome()
+    def owner_of(token_id: str) -> str:
+        return by_id[token_id].token.user_id or token_id
 
-    async def restore_next_users(client: "Client", waiting_users: "Iterator[list[DeletedToken]]") -> None:
-        for own_tokens in waiting_users:
-            for deleted in own_tokens:
-                await _restore_one(client, session.output, deleted, outcome, chosen_by_id=chosen_by_id)
+    def names_of(token_id: str) -> dict[str, Any]:
+        return {"token_id": token_id, "user_id": by_id[token_id].token.user_id or None}
 
-    async with session.client() as client:
-        waiting_users = iter(by_user.values())
-        await asyncio.gather(*(restore_next_users(client, waiting_users) for _ in range(USERS_AT_ONCE)))
-    if outcome.outage is not None:
-        session.output.note("the remaining tokens were not tried: repeat the command")
-    return outcome
+    async def restore_one(client: "Client", token_id: str) -> dict[str, Any]:
+        await client.restore_token(by_id[token_id], chosen_by_id=chosen_by_id)
+        return names_of(token_id) | {"restored": True}
 
-
-async def _restore_one(
-    client: "Client", output: Output, deleted: "DeletedToken", outcome: _Outcome, *, chosen_by_id: bool
-) -> None:
-    """Add the result to `outcome`. Once the cluster has stopped responding, no further token is tried."""
-    names = {"token_id": deleted.token.token_id, "user_id": deleted.token.user_id or None}
-    if outcome.outage is not None:
-        document, _ = error_document(outcome.outage)
-        outcome.failed.append(names | document)
-        return
-    try:
-        await client.restore_token(deleted, chosen_by_id=chosen_by_id)
-    except WatchwordError as error:
-        document, line = error_document(error)
-        output.note(f"watchword: {deleted.token.token_id}: {line}")
-        outcome.failed.append(names | document)
-        outcome.code = outcome.code or exit_code_of(error)
-        if isinstance(error, Unavailable):
-            outcome.outage = error
-    else:
-        outcome.restored.append({**names, "restored": True})
+    by_owner: dict[str, list[str]] = {}
+    for token_id in by_id:
+        by_owner.setdefault(owner_of(token_id), []).append(token_id)
+    places = {token_id: place for own_ids in by_owner.values() for place, token_id in enumerate(own_ids)}
+    ordered = sorted(by_id, key=lambda token_id: places[token_id])
+    result = await change_each(session, ordered, restore_one, None, TOKEN_IDS, owner_of=owner_of)
+    result.failed = [names_of(document["token_id"]) | document for document in result.failed]
+    return result

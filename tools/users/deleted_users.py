@@ -112,11 +112,11 @@ async def _restore_since(session: Session, since_ms: int, *, dry_run: bool, yes:
     if dry_run or (planned and not ask_to_confirm(f"Restore {len(planned):,} user{'s' * (len(planned) > 1)}?", yes)):
         output.answer(document, "nothing was restored")
         return ExitCode.OK if dry_run else ExitCode.REJECTED
-    done, failed, code = await change_each(
+    result = await change_each(
         session, [*planned], lambda client, name: _restore_user(client, name, planned[name].permanent_id), _line
     )
-    output.answer(document | {"users": done, "failed": failed})
-    return code or (ExitCode.OK if all(each["by_synchronization"] for each in skipped) else ExitCode.REJECTED)
+    output.answer(document | {"users": result.done, "failed": result.failed})
+    return result.code or (ExitCode.OK if all(each["by_synchronization"] for each in skipped) else ExitCode.REJECTED)
 
 
 def _reason_to_skip(user: "DeletedUser", names: Counter[str]) -> str:

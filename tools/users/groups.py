@@ -6,9 +6,11 @@ import typer
 
 from tools.output import ExitCode
 from tools.session import Session, command, group
+from tools.users.several_users import change_each
 from watchword.errors import InvalidArgument, NotFound
 
 if TYPE_CHECKING:
+    from watchword.client import Client
     from watchword.v1.groups_pb2 import GroupSummary
 
 COLUMNS: Final = ("GROUP", "SOURCE", "MEMBERS", "ENROLLED", "RULES", "STATE")
@@ -104,7 +106,8 @@ async def show(
 async def add(session: Session, name: GroupArgument, user: UsersArgument) -> ExitCode:
     """Add users to a local group, which is created if it is new.
 
-    The users keep their other groups. The command stops at the first error, and is safe to repeat.
+    The users keep their other groups. The command changes up to 16 users at once, stops after an error, and is safe to
+    repeat.
 
     With --json: {"group", "users"}
 
@@ -117,7 +120,7 @@ async def add(session: Session, name: GroupArgument, user: UsersArgument) -> Exi
 async def remove(session: Session, name: GroupArgument, user: UsersArgument) -> ExitCode:
     """Remove users from a local group.
 
-    The command stops at the first error, such as a user who is not in the group.
+    The command changes up to 16 users at once. It stops after an error, such as a user who is not in the group.
 
     With --json: {"group", "users"}
     """
@@ -147,13 +150,22 @@ async def rebind(
 
 
 async def _set(session: Session, name: str, users: list[str], *, member: bool) -> ExitCode:
-    async with session.client() as client:
-        for user in dict.fromkeys(users):
-            await client.set_membership(user, name, member=member)
-            if not session.output.as_json:
-                session.output.answer({}, f"{user} is {'in' if member else 'no longer in'} the local group {name}")
-    session.output.answer({"group": name, "users": users})
-    return ExitCode.OK
+    async def set_membership(client: "Client", user: str) -> dict[str, Any]:
+        await client.set_membership(user, name, member=member)
+        return {"user_id": user}
+
+    def line_of(document: dict[str, Any]) -> str:
+        return f"{document['user_id']} is {'in' if member else 'no longer in'} the local group {name}"
+
+    result = await change_each(session, [*dict.fromkeys(users)], set_membership, line_of, stops_at_error=True)
+    if not result.errors:
+        session.output.answer({"group": name, "users": users})
+    elif session.output.as_json:  # scripts expect the document of one error
+        error = result.errors[0]
+        if result.unknown:
+            error.message += f" (the outcome is unknown for: {', '.join(result.unknown)})"
+        raise error
+    return result.code
 
 
 def _document(found: "GroupSummary") -> dict[str, Any]:

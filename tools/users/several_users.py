@@ -1,21 +1,22 @@
 """Support for commands that change one user or token, several, or a list of them from standard input.
 
 The result for one is a single document, as scripts expect. The result for several is a list. One that cannot be changed
-is reported, and does not stop the others.
+is reported, and does not stop the others. Entries are changed in groups, which share log entries and round trips.
 """
 
-from collections.abc import Awaitable, Callable, Sequence
-from dataclasses import dataclass
+from collections.abc import Awaitable, Callable, Iterator, Sequence
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Annotated, Any, Final
 
 import typer
 
 from tools.completion import user_names
-from tools.output import ExitCode, error_document, exit_code_of
+from tools.output import ExitCode, Output, error_document, exit_code_of
 from tools.prompt import STANDARD_INPUT, read_lines
 from tools.session import Session
 from tools.words import name_user
 from watchword.errors import InvalidArgument, Unavailable, WatchwordError
+from watchword.plurals import counted
 
 if TYPE_CHECKING:
     from watchword.client import Client
@@ -31,6 +32,7 @@ UsersArgument = Annotated[
 ]
 Change = Callable[["Client", str], Awaitable[dict[str, Any]]]
 LineOf = Callable[[dict[str, Any]], str]
+GROUP_SIZE: Final = 16  # sign-ins share the cluster's queue with these calls
 
 
 @dataclass(frozen=True)
@@ -51,6 +53,23 @@ def _name_token(error: WatchwordError, token: str) -> None:
 USER_NAMES: Final = ListKind("user", "name", "user_id", name_user)
 TOKEN_IDS: Final = ListKind("token", "ID", "token_id", _name_token)
 SERIAL_NUMBERS: Final = ListKind("token", "serial number", "serial", _name_token)
+
+
+@dataclass
+class ListResult:
+    """The JSON documents of the changed entries and of the others, and the errors in the order of their entries.
+
+    `unknown` has the entries that were in progress when the cluster stopped responding. They may have been changed.
+    """
+
+    done: list[dict[str, Any]] = field(default_factory=list)
+    failed: list[dict[str, Any]] = field(default_factory=list)
+    errors: list[WatchwordError] = field(default_factory=list)
+    unknown: list[str] = field(default_factory=list)
+
+    @property
+    def code(self) -> ExitCode:
+        return exit_code_of(self.errors[0]) if self.errors else ExitCode.OK
 
 
 def is_one(given: Sequence[str]) -> bool:
@@ -80,38 +99,86 @@ async def change_all(
                 raise
         session.output.answer(document, line_of(document))
         return ExitCode.OK
-    done, failed, code = await change_each(session, entries_in(given, kind), change, line_of, kind)
+    result = await change_each(session, entries_in(given, kind), change, line_of, kind)
     if session.output.as_json:
-        session.output.answer({f"{kind.noun}s": done, "failed": failed})
-    return code
+        session.output.answer({f"{kind.noun}s": result.done, "failed": result.failed})
+    return result.code
 
 
 async def change_each(
-    session: Session, entries: Sequence[str], change: Change, line_of: LineOf, kind: ListKind = USER_NAMES
-) -> tuple[list[dict[str, Any]], list[dict[str, Any]], ExitCode]:
-    """Change the entries, and print a line for each. Returns the documents, those of the errors, and the exit code."""
-    done: list[dict[str, Any]] = []
-    failed: list[dict[str, Any]] = []
-    code = ExitCode.OK
+    session: Session,
+    entries: Sequence[str],
+    change: Change,
+    line_of: LineOf | None,
+    kind: ListKind = USER_NAMES,
+    *,
+    owner_of: Callable[[str], str] = str,
+    stops_at_error: bool = False,
+) -> ListResult:
+    """Change the entries, and print a line for each, in their order. An outage skips the remaining groups.
+
+    Entries with the same owner are changed one after the other.
+    """
+    import asyncio
+
+    output = session.output
+    result = ListResult()
+    last_error = None
     async with session.client() as client:
-        for place, entry in enumerate(entries):
-            try:
-                done.append(await change(client, entry))
-            except WatchwordError as error:
-                code = code or exit_code_of(error)
-                stops = isinstance(error, Unavailable)
-                kind.name_in_error(error, entry)
-                document, line = error_document(error)
-                failed += [{kind.key: unchanged, **document} for unchanged in (entries[place:] if stops else [entry])]
-                session.output.note(f"watchword: {line}")
-                if stops:
-                    untried = len(entries) - place - 1
-                    session.output.note(f"{untried} more {kind.noun}s were not tried: repeat the command")
-                    break
-            else:
-                if not session.output.as_json:
-                    session.output.answer({}, line_of(done[-1]))
-    return done, failed, code
+        for group in _divide(entries, owner_of):
+            answers = await asyncio.gather(*(change(client, entry) for entry in group), return_exceptions=True)
+            for entry, answer in zip(group, answers, strict=True):
+                if isinstance(answer, WatchwordError):
+                    if stops_at_error or isinstance(answer, Unavailable):
+                        last_error, _ = error_document(answer)
+                    _note_error(output, result, kind, entry, answer)
+                elif isinstance(answer, BaseException):
+                    raise answer
+                else:
+                    result.done.append(answer)
+                    if line_of is not None and not output.as_json:
+                        output.answer({}, line_of(answer))
+            if last_error is not None:
+                _note_stop(output, result, kind, entries, last_error)
+                break
+    return result
+
+
+def _divide(entries: Sequence[str], owner_of: Callable[[str], str]) -> Iterator[list[str]]:
+    """The first entry is a group of its own, so a cluster that is down from the start leaves only that one in doubt."""
+    by_owner: dict[str, str] = {}
+    size_max = 1
+    for entry in entries:
+        if len(by_owner) == size_max or owner_of(entry) in by_owner:
+            yield [*by_owner.values()]
+            by_owner = {}
+            size_max = GROUP_SIZE
+        by_owner[owner_of(entry)] = entry
+    if by_owner:
+        yield [*by_owner.values()]
+
+
+def _note_error(output: Output, result: ListResult, kind: ListKind, entry: str, error: WatchwordError) -> None:
+    is_unknown = isinstance(error, Unavailable)
+    kind.name_in_error(error, entry)
+    document, line = error_document(error)
+    result.errors.append(error)
+    result.failed.append({kind.key: entry, **document, "outcome": "unknown" if is_unknown else "refused"})
+    if not (is_unknown and result.unknown):  # one line explains an outage
+        output.note(f"watchword: {line}")
+    if is_unknown:
+        result.unknown.append(entry)
+
+
+def _note_stop(
+    output: Output, result: ListResult, kind: ListKind, entries: Sequence[str], error: dict[str, Any]
+) -> None:
+    untried = entries[len(result.done) + len(result.failed) :]
+    result.failed += [{kind.key: entry, **error, "outcome": "not_tried"} for entry in untried]
+    if result.unknown:
+        output.note(f"the outcome is unknown for: {', '.join(result.unknown)}")
+    if untried:
+        output.note(f"not tried: {counted(len(untried), f'more {kind.noun}')}; repeat the command")
 
 
 def entries_in(given: Sequence[str], kind: ListKind) -> list[str]:

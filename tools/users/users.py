@@ -55,6 +55,8 @@ if TYPE_CHECKING:
 
 UserArgument = Annotated[str, typer.Argument(metavar="USER", show_default=False, autocompletion=user_names)]
 
+PAGE_SIZE_MAX = 1_000
+
 users = group("user", "Add, show, change and disable users.")
 
 
@@ -297,7 +299,9 @@ async def list_(
         bool | None,
         typer.Option("--locked/--not-locked", help="Only users who are locked out, or are not.", show_default=False),
     ] = None,
-    limit: Annotated[int, typer.Option(help="The number of users on a page.", min=1, max=1000, metavar="N")] = 100,
+    limit: Annotated[
+        int, typer.Option(help="The number of users on a page.", min=1, max=PAGE_SIZE_MAX, metavar="N")
+    ] = 100,
     page: Annotated[
         str,
         typer.Option(
@@ -321,7 +325,7 @@ async def list_(
     async with session.client() as client:
         # A node scans only part of its users per call, so a page may be short or even empty.
         while True:
-            missing = limit if all_ else limit - len(found)
+            missing = PAGE_SIZE_MAX if all_ else limit - len(found)
             if search:
                 matches, page = await _search(client, search, missing, page)
                 found += (
