@@ -22,6 +22,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from functools import cached_property
+from operator import attrgetter
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
@@ -79,6 +80,7 @@ class _TokensBySecret:
 class LaterTokenUse:
     """What the later data shows about tokens. `stamp_ms` is its latest stamp.
 
+    - `written_ms` is the latest time in any file of the cluster, even in one that is elsewhere or can't be read.
     - `tokens` has the tokens that have changed, by their key, and `records` the changed records of USED_CODES.
     - `withdrawn` has the keys of the restored state's tokens that were deleted or unassigned at some later time.
     - `twins` has, for a token of the restored state, the later tokens with its secret that were assigned beside it.
@@ -90,6 +92,7 @@ class LaterTokenUse:
     """
 
     stamp_ms: int = 0
+    written_ms: int = 0
     tokens: dict[bytes, LaterToken] = field(default_factory=dict)
     records: dict[bytes, UsedCodes] = field(default_factory=dict)
     withdrawn: set[bytes] = field(default_factory=set)
@@ -190,6 +193,23 @@ def shows_all_use(earlier: State, later: State) -> bool:
     return all(len(earlier_tokens.find(token)) <= 1 for token in deleted)
 
 
+class _SecretRankings(NamedTuple):
+    """The tokens with one secret, best first. Thousands may share one, so they are compared only once.
+
+    - `twins`: the last accepted position and the key of each token that has a user in the restored state.
+    - `used`: the keys of the other later tokens that have signed in, once for each value in `_MERGED_VALUES`.
+    - `unused`: the keys of the remaining later tokens, by their accepted position.
+    """
+
+    twins: list[tuple[int, bytes]]
+    used: list[list[bytes]]
+    unused: list[bytes]
+
+
+# `TokenAdvancer._apply_use` takes the maximum of each, so only the successors that lead in one of them matter.
+_MERGED_VALUES: Final = ("progress.claimed", "progress.closed", "last_used_ms", "progress.accepted")
+
+
 class TokenAdvancer:
     """Carries one `LaterTokenUse` into the restored state. Unless it `is_proven`, it marks no code as accepted."""
 
@@ -198,6 +218,7 @@ class TokenAdvancer:
         self._later = later
         self._is_proven = is_proven
         self._restored_tokens = _TokensBySecret(restored)
+        self._rankings: dict[tuple[int, bytes], _SecretRankings] = {}
 
     def advance(self, key: bytes, token: Token) -> Token:
         """Return a token of the restored state with its own later codes used up, and those of its successors."""
@@ -249,16 +270,21 @@ class TokenAdvancer:
         return used_codes.with_progress(token, progress.merge(use.progress))
 
     def _list_uses_of_successors(self, key: bytes, token: Token) -> Iterator[LaterToken]:
-        twin_keys = {*self._restored_tokens.find(token), *self._later.twins.get(key, ())} - {key}
-        twins_accepted = max(self._list_accepted(twin_keys), default=STEP_NONE)
-        for later_key in self._later_keys_by_secret.get(identify_codes(token), ()):
-            later = self._later.tokens[later_key]
-            if later_key in twin_keys or later_key == key:
-                continue
-            if later.last_used_ms:
-                yield later
-            elif later.progress.accepted > twins_accepted:  # an unused token's counter is only an import's word
-                yield _accepted_only(later.token, later.progress.accepted)
+        rankings = self._rank_tokens(token)
+        added_twins = self._later.twins.get(key, set()) - {key}
+        accepted_by_first_twin = next((accepted for accepted, twin in rankings.twins if twin != key), STEP_NONE)
+        twins_accepted = max([accepted_by_first_twin, *self._list_accepted(added_twins)])
+
+        def find_successor(later_keys: Iterable[bytes]) -> LaterToken | None:
+            for later_key in later_keys:
+                if not (later_key in added_twins or later_key == key):
+                    return self._later.tokens[later_key]
+            return None
+
+        yield from filter(None, map(find_successor, rankings.used))
+        unused = find_successor(rankings.unused)
+        if unused and unused.progress.accepted > twins_accepted:  # an unused token's counter is only an import's word
+            yield _accepted_only(unused.token, unused.progress.accepted)
 
         # Only the secret's record shows a token that was deleted before the backup that was read.
         known = used_codes.read_record(self._restored, token, VERSION).positions
@@ -267,6 +293,25 @@ class TokenAdvancer:
             last = max(set(record.positions).difference(known), default=STEP_NONE)
             if last > twins_accepted:
                 yield _accepted_only(token, last)
+
+    def _rank_tokens(self, token: Token) -> _SecretRankings:
+        secret = identify_codes(token)
+        if secret not in self._rankings:
+            twin_keys = set(self._restored_tokens.find(token))
+            twins = [(max(self._list_accepted([key]), default=STEP_NONE), key) for key in twin_keys]
+            others = [key for key in self._later_keys_by_secret.get(secret, ()) if key not in twin_keys]
+            used = [key for key in others if self._later.tokens[key].last_used_ms]
+            unused = [key for key in others if not self._later.tokens[key].last_used_ms]
+            self._rankings[secret] = _SecretRankings(
+                twins=sorted(twins, reverse=True),
+                used=[self._sort_later_keys(used, value) for value in _MERGED_VALUES],
+                unused=self._sort_later_keys(unused, "progress.accepted"),
+            )
+        return self._rankings[secret]
+
+    def _sort_later_keys(self, keys: Iterable[bytes], value: str) -> list[bytes]:
+        read_value = attrgetter(value)
+        return sorted(keys, key=lambda key: read_value(self._later.tokens[key]), reverse=True)
 
     def _list_accepted(self, keys: Iterable[bytes]) -> Iterator[int]:
         """The last positions that these tokens have accepted, in the restored state and later."""

@@ -83,6 +83,7 @@ CLOSED_CODES_KEPT: Final = 4  # lists of recovery codes, and bypasses, of a user
 CLOCK_BEHIND_MAX_MS: Final = 2_000
 # If a token's clock is off by part of a step, its drift is sometimes one step more than the known one.
 _BETWEEN_STEPS: Final = 1
+STOP_MARGIN_MS: Final = 60_000  # for the former nodes' clocks, and for a stop that is known only to the minute
 _NUMBER_BYTES: Final = 8
 _encode: Final = msgspec.msgpack.Encoder().encode
 _Conversion = Callable[[bytes, bytes], Iterator[Record]]  # from a record's key and packed value to its replacements
@@ -121,6 +122,8 @@ class Options:
     - With `sends_notice`, a restore fences those of them that were down at its time.
     - With `trial`, it is only a rehearsal, and forgets the former machines.
     - `has_directories_apart` is for `migrations.upgrade_records`.
+    - `stopped_ms`: the operator states that no former node has run since then. No data can show that, since an archive
+      also ends when the share is lost. `seen_running_ms` is when a former node has answered this machine.
     """
 
     counter_jump: int = COUNTER_JUMP
@@ -131,6 +134,8 @@ class Options:
     trial: Trial | None = None
     sends_notice: bool = False
     has_directories_apart: bool = False
+    stopped_ms: int | None = None
+    seen_running_ms: int = 0
 
 
 @dataclass(slots=True)
@@ -150,6 +155,8 @@ class InvalidationReport:
     invitations: int = 0
     leases: list[str] = field(default_factory=list)  # names of those that were held
     totp_from_ms: int = 0  # when all time-based tokens accept codes again; 0 if there are none
+    stopped_ms: int | None = None  # the stated stop of the former nodes, unless it was overridden
+    ran_until_ms: int = 0  # if later data has overridden it: the time that this shows; 0 for an unread incarnation
     migrated: tuple[str, ...] = ()  # what was changed because the data is from an earlier release
 
 
@@ -231,6 +238,7 @@ class _StateConverter:
         self._unproven_jump = (later.unproven or later).count_jumps(*incarnations) * options.counter_jump
         self.closed = InvalidationReport(counter_jump=later.count_jumps(*incarnations) * options.counter_jump)
         self._window_steps = state.settings.totp_window_steps
+        self._used_until_ms = self._find_end_of_use(later, later.count_jumps(*incarnations))
 
         # The records that are collected.
         self._used_codes = merge_later_records(self.closed.counter_jump, self._proven, self._unproven)
@@ -240,6 +248,24 @@ class _StateConverter:
         self._codes_by_user: defaultdict[bytes, list[RecoveryCodes]] = defaultdict(list)  # those that are closed
 
         self.tables = self._choose_conversions()
+
+    def _find_end_of_use(self, later: LaterTokenUse, periods: int) -> int:
+        """Until when the former nodes may have accepted codes: until now, unless the operator knows better.
+
+        All evidence against the statement counts, even if it may be forged, since that only keeps the default. With
+        several `periods`, a later incarnation can't be read, and may have run at any time.
+        """
+        stopped_ms = self._options.stopped_ms
+        if stopped_ms is None:
+            return self.now_ms
+        ran_until_ms = max(self._last_stamp_ms, later.written_ms, self._options.seen_running_ms)
+        if ran_until_ms > stopped_ms + STOP_MARGIN_MS:
+            self.closed.ran_until_ms = ran_until_ms
+            return self.now_ms
+        if periods > 1:
+            return self.now_ms
+        self.closed.stopped_ms = stopped_ms
+        return min(self.now_ms, stopped_ms + STOP_MARGIN_MS)
 
     def _choose_conversions(self) -> dict[str, _Conversion]:
         """Return the conversion of each table that changes, by the table's name."""
@@ -468,7 +494,7 @@ class _StateConverter:
     def _close_time_steps(self, key: bytes, token: Token) -> Token:
         """Move the token past every step that may have been used, by a clock with the known drift or without any."""
         drift = max(token.drift_steps, 0)
-        last_possible_step = step_at(self.now_ms, token.period_s) + drift + self._window_steps + _BETWEEN_STEPS
+        last_possible_step = step_at(self._used_until_ms, token.period_s) + drift + self._window_steps + _BETWEEN_STEPS
         if self._is_clock_earlier and (token.last_used_ms > self.now_ms or token.last_step > last_possible_step):
             self.closed.shut.append((token.user_id, key.decode()))
             return replace(token, status=TokenStatus.DISABLED, last_step=COUNTER_MAX, closed=0)
@@ -479,7 +505,7 @@ class _StateConverter:
             self.closed.ahead.append(key.decode())
         elif token.status is not TokenStatus.DISABLED and last_step < COUNTER_MAX:
             from_ms = (last_step + 1 - min(token.drift_steps, 0)) * token.period_s * 1000
-            self.closed.totp_from_ms = max(self.closed.totp_from_ms, from_ms)
+            self.closed.totp_from_ms = max(self.closed.totp_from_ms, from_ms, self.now_ms)
         return replace(token, last_step=last_step, closed=token.closed + last_step - token.last_step)
 
     def _convert_recovery_codes(self, key: bytes, packed: bytes) -> Iterator[Record]:

@@ -46,6 +46,13 @@ _STATE = "state/test_token_mistakes.py::test_"
 
 MUTANTS = (
     *_OF_LATER_DATA,
+    Mutant(
+        "stated_stop_ignores_later_data",
+        "later data overrides a stated stop",
+        editing(restored_state._StateConverter._find_end_of_use, "later.written_ms", "0"),
+        Test("tests/recovery/test_stated_stop.py::test_later_data_overrides_the_statement[earlier file]"),
+        "stated stop: ",
+    ),
     _row(
         "later_forgets_tokens_that_were_added",
         (_ADVANCER.list_records, "not _is_assigned(self._restored, key)", "False"),
@@ -58,7 +65,7 @@ MUTANTS = (
     ),
     _row(
         "later_takes_a_twin_for_a_successor",
-        (_ADVANCER._list_uses_of_successors, "later_key in twin_keys", "False"),
+        (_ADVANCER._list_uses_of_successors, "later_key in added_twins", "False"),
         f"{_RECOVERY}a_token_that_was_added_beside_another_does_not_move_it[True]",
     ),
     _row(

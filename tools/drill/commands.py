@@ -60,10 +60,11 @@ def drill(
     Exit codes: 0 if all steps succeeded; 1 if one failed; 2 for a usage error.
 
     With --json: {"ok", "at", "source", "cluster_id", "incarnation", "backup", "index", "counts": {"users", "tokens",
-    "applications"}, "recovery_point", "recovery_point_seconds", "recovery_time_seconds", "digest_equal", "steps":
-    [{"name", "ok", "seconds"}]}, and "error" and "message" if a step failed; "source" is stored, offsite, new or given;
-    recovery_point is the time of the data that came back, in milliseconds since 1970 like "at", recovery_point_seconds
-    its age, and recovery_time_seconds the time from reading the backup to the first sign-in
+    "applications"}, "recovery_point", "recovery_point_seconds", "recovery_time_seconds", "totp_wait_seconds",
+    "digest_equal", "steps": [{"name", "ok", "seconds"}]}, and "error" and "message" if a step failed; "source" is
+    stored, offsite, new or given; recovery_point is the time of the data that came back, in milliseconds since 1970
+    like "at", recovery_point_seconds its age, recovery_time_seconds the time from reading the backup to the first
+    sign-in, and totp_wait_seconds how much longer time-based tokens wait, or null if there are none
 
     For example: watchword drill --stored --json
     """

@@ -60,6 +60,7 @@ class DrillFindings:
     recovery_point_ms: int | None = None
     recovery_point_s: float | None = None
     recovery_time_s: float | None = None
+    totp_wait_s: int | None = None  # after the recovery time; also None without time-based tokens
     digest_equal: bool | None = None
 
 
@@ -77,6 +78,7 @@ def build_drill_document(steps: Steps, findings: DrillFindings) -> dict[str, Any
         "recovery_point": findings.recovery_point_ms,
         "recovery_point_seconds": findings.recovery_point_s,
         "recovery_time_seconds": findings.recovery_time_s,
+        "totp_wait_seconds": findings.totp_wait_s,
         "digest_equal": findings.digest_equal,
         "steps": [step.document() for step in steps.all.values()],
     }
@@ -142,6 +144,8 @@ def _describe_findings(findings: DrillFindings) -> list[str]:
     if findings.recovery_time_s is not None:
         took = _format_seconds(findings.recovery_time_s)
         lines.append(f"Recovery time: {took}, from reading the backup to the first sign-in.")
+    if findings.totp_wait_s:
+        lines.append(f"Authenticator apps wait {findings.totp_wait_s} s longer, unless the restore has --stopped-at.")
     return lines
 
 

@@ -59,6 +59,7 @@ from tools.restore import memory
 from tools.restore.offsite_fetcher import RecoveryTarget
 from tools.restore.request import RestoreRequest
 from tools.restore.restore_keys import RestoreKeys
+from tools.restore.result_document import count_seconds_until
 from tools.session import Session
 from watchword.errors import FailedPrecondition, WatchwordError
 from watchword.v1.cluster_pb2 import GetStatusResponse
@@ -173,6 +174,7 @@ def _restore_and_sign_in(drill: Drill, steps: Steps, findings: DrillFindings) ->
     steps.run(START, lambda: drill.start(state_without_users))
     steps.run(SIGN_IN, lambda: drill.sign_in(state_without_users))
     findings.recovery_time_s = round(time.monotonic() - began, 3)
+    findings.totp_wait_s = count_seconds_until(drill.totp_from_ms, system_wall_ms())
     if SITE in steps.all:
         steps.run(SITE, lambda: check_site(state_without_users))
 
@@ -191,6 +193,7 @@ class Drill:
         self._verified: tuple[Position, bytes] | None = None  # of a single file, with the digest of its records
         self._reported: tuple[str, int, str] | None = None  # with a new backup: its cluster, log index and digest
         self._stored: stored_copies.StoredCopies | None = None
+        self.totp_from_ms = 0  # as in `InvalidationReport`
 
     def take_backup(self) -> None:
         if self._arguments.is_stored:
@@ -282,7 +285,9 @@ class Drill:
         with Progress("data") as progress:
             plan = self._isolated.plan
             now_ms = system_wall_ms()
-            self._restored = restore(RealFiles(), self._recovered, plan, os.urandom, now_ms, progress.part).state
+            restoration = restore(RealFiles(), self._recovered, plan, os.urandom, now_ms, progress.part)
+        self._restored = restoration.state
+        self.totp_from_ms = restoration.closed.totp_from_ms
         return has_site(self._restored)
 
     def compare(self) -> State:

@@ -13,7 +13,9 @@ from tools.restore.commands import (
     KeepRevocationsOption,
     OnlyThisSourceOption,
     OperatorOption,
+    StoppedAtOption,
     UndoRevocationsOption,
+    parse_stop,
 )
 from tools.session import Session, command
 from watchword.errors import InvalidArgument
@@ -56,6 +58,7 @@ async def failover(
     session: Session,
     directory: DirectoryOption = None,
     yes: Annotated[bool, typer.Option("--yes", help="Do not ask, and keep the later revocations.")] = False,
+    stopped_at: StoppedAtOption = None,
     counter_jump: CounterJumpOption = COUNTER_JUMP,
     only_this_source: OnlyThisSourceOption = False,
     undone_callers: UndoRevocationsOption = None,
@@ -74,6 +77,8 @@ async def failover(
     It first continues with the later entries in the backup folder. That also holds after all nodes were reverted to
     snapshots, unless --only-this-source keeps their present state. In any case, the later revocations stay in force.
 
+    Use --stopped-at only if you know that the other nodes are off, and not just cut off from this one.
+
     Exit codes: 1 if you did not confirm, or if many revocations need an answer; 2 if the node in NODE_DIR is running.
 
     With --json: what `watchword restore` answers, and "kept", the directory of the old files; with --lift {"lifted"}
@@ -84,7 +89,7 @@ async def failover(
     if operator is not None and directory is None:
         raise InvalidArgument("--operator needs --dir", field="operator", advice="root gets a new profile by itself")
     answer = parse_answer(undone_callers or (), keeps_all=keep_revocations or (yes and not undone_callers))
-    options = taking_over.FailoverOptions(counter_jump, only_this_source, answer, operator)
+    options = taking_over.FailoverOptions(counter_jump, only_this_source, answer, operator, parse_stop(stopped_at))
 
     async def work(place: "LocalNode") -> ExitCode:
         if lift:

@@ -52,6 +52,7 @@ class FailoverOptions(NamedTuple):
     only_this_source: bool
     answer: Answer
     operator: str | None
+    stopped_ms: int | None
 
 
 async def fail_over(place: LocalNode, session: Session, options: FailoverOptions, *, yes: bool) -> ExitCode:
@@ -69,7 +70,8 @@ async def fail_over(place: LocalNode, session: Session, options: FailoverOptions
         try:
             place.check_ports()
             prepared, options = _prepare(place, options, output)
-            for line in (*describe_later_data(prepared), *_describe_consequences(place, prepared.recovered, others)):
+            consequences = _describe_consequences(place, prepared.recovered, others, options)
+            for line in (*describe_later_data(prepared), *consequences):
                 output.note(line)
             for warning in prepared.warnings:
                 output.note(f"warning: {warning}")
@@ -137,7 +139,7 @@ async def _ask_for_statuses(place: LocalNode, session: Session) -> list[GetStatu
 
 
 def _describe_consequences(
-    place: LocalNode, recovered: RecoveredState, others: list[GetStatusResponse]
+    place: LocalNode, recovered: RecoveredState, others: list[GetStatusResponse], options: FailoverOptions
 ) -> Iterator[str]:
     name = place.node.options.name
     position = recovered.state.position
@@ -164,6 +166,11 @@ def _describe_consequences(
         "Recovery codes and bypasses become invalid, counter-based tokens skip ahead, and time-based tokens pause for"
         " about two minutes."
     )
+    if options.stopped_ms is not None:
+        yield (
+            "--stopped-at shortens that pause. If the other nodes are only cut off, a code that they have just accepted"
+            " works here once more."
+        )
     if replaced:
         yield (
             f"If {', '.join(replaced)} can still reach a majority, both sides accept sign-ins until the link is back."
@@ -204,7 +211,13 @@ def _write_new_files(
         kek_spec=place.node.kek,
         incarnation=planned.incarnation,
         operator=options.operator,
-        options=Options(options.counter_jump, failover=True, further_peers=planned.further_peers),
+        options=Options(
+            options.counter_jump,
+            failover=True,
+            further_peers=planned.further_peers,
+            stopped_ms=options.stopped_ms,
+            seen_running_ms=now_ms if others else 0,
+        ),
     )
     shutil.rmtree(place.new_files, ignore_errors=True)
     restoration = restore(RealFiles(), recovered, plan, os.urandom, now_ms)

@@ -42,6 +42,7 @@ class RestoreArguments:
     trial: bool = False
     allowed: tuple[str, ...] = ()  # the networks that a trial answers, besides loopback
     stored_before_ms: int | None = None
+    stopped_ms: int | None = None
     from_incarnation: str = ""
     recovery_key_files: str = ""
     kit: Path | None = None

@@ -108,6 +108,15 @@ EarlierClockOption = Annotated[
         "--accept-earlier-clock", help="Restore even if this machine's clock is behind the data. Check the clock first."
     ),
 ]
+StoppedAtOption = Annotated[
+    str | None,
+    typer.Option(
+        help="The former nodes have not run since this time, so authenticator apps need not wait. If that is false,"
+        " their last codes work once more.",
+        metavar="TIME",
+        show_default=False,
+    ),
+]
 KeepCodesOption = Annotated[
     bool,
     typer.Option(
@@ -224,13 +233,20 @@ OPTION_GROUPS = {
     "Keys": "--kit --own-key --kek --recovery-key --write-kek",
     "Data to restore": "--at --index --only-this-source --from-incarnation --stored-before --recovery-key-files",
     "Later revocations": "--undo-revocations-by --keep-revocations",
-    "Protection against reused codes": "--counter-jump --accept-earlier-clock --unsafe-keep-one-time-codes",
+    "Protection against reused codes": (
+        "--stopped-at --counter-jump --accept-earlier-clock --unsafe-keep-one-time-codes"
+    ),
     "New node": "--dir --name --address --peer-address --metrics-address --host --location --operator --incarnation",
 }
 
 
 class _CommandWithOptionGroups(Command):
     option_groups = OPTION_GROUPS
+
+
+def parse_stop(stopped_at: str | None) -> int | None:
+    """Parse --stopped-at. An empty text, as from an unset variable of a script, states nothing."""
+    return moment_ms("stopped-at", stopped_at, zone=True) if stopped_at else None
 
 
 def register(app: typer.Typer) -> None:
@@ -250,6 +266,7 @@ def restore(
     allow: AllowOption = None,
     at: AtOption = None,
     index: IndexOption = None,
+    stopped_at: StoppedAtOption = None,
     counter_jump: CounterJumpOption = COUNTER_JUMP,
     accept_earlier_clock: EarlierClockOption = False,
     unsafe_keep_one_time_codes: KeepCodesOption = False,
@@ -312,6 +329,7 @@ def restore(
         trial=trial,
         allowed=tuple(allow or ()),
         stored_before_ms=None if stored_before is None else moment_ms("stored-before", stored_before, zone=True),
+        stopped_ms=parse_stop(stopped_at),
         from_incarnation=from_incarnation,
         recovery_key_files=recovery_key_files or "",
         kit=kit,

@@ -187,6 +187,8 @@ class _LaterHistoryScan:
         numbers = [part.history.counter for part in self._finder.found]
         highest = max([self._recovered.highest_incarnation, *numbers])
         use = self._count_jumps(highest)
+        file_times_ms = [part.history.written_ms or 0 for part in self._finder.found]
+        use.written_ms = max([0, *file_times_ms, *(end.stamp_ms for end in self._findings.ends)])
         passed_over = self._assign_problems()
         self._collect_key_ids()
         self._findings.better_sources += dict.fromkeys(self._suggest_better_sources())

@@ -6,6 +6,7 @@ running site may happen to be off, so a restore beside a site with a quorum send
 
 from dataclasses import replace
 
+from cluster.node.clock import system_wall_ms
 from cluster.node.restore.plan import RestorePlan
 from tools.output import Output
 from tools.restore import old_site
@@ -22,6 +23,6 @@ def with_notice(
         output.note(
             f"warning: the old site is running at {address}, and this restore won't stop it; don't let users reach both"
         )
-        return plan
+        return replace(plan, options=replace(plan.options, seen_running_ms=system_wall_ms()))
     later_peers = tuple(peer for end in prepared.later.ends if end.is_proven for peer in end.peer_addresses)
     return replace(plan, options=replace(plan.options, sends_notice=True, further_peers=later_peers))

@@ -63,7 +63,7 @@ def make_authenticity_task(document: Document) -> Task:
     )
 
 
-def build_dry_run_report(document: Document) -> Report:
+def build_dry_run_report(document: Document, *, may_state_stop: bool) -> Report:
     """Build the report of a dry run, which writes no file and refers to --json instead."""
     tasks = [
         Task(
@@ -73,6 +73,14 @@ def build_dry_run_report(document: Document) -> Report:
         *statements.list_change_tasks(document, "--json"),
         *statements.list_code_tasks(document),
     ]
+    if may_state_stop and document["totp_wait_seconds"]:
+        tasks.append(
+            Task(
+                f"Authenticator apps would be refused for {document['totp_wait_seconds']} s. If you know that all old"
+                " nodes stopped three or more minutes before the restore, add --stopped-at TIME, and apps work at"
+                " once. If that is false, a code that the old site accepted in the last two minutes works once more."
+            )
+        )
     facts = [*statements.describe_data(document), statements.describe_backups(document)]
     result = "Dry run: nothing was changed. A restore would have this result."
     return Report(result, facts, document["warnings"], tasks)

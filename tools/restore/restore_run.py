@@ -134,9 +134,13 @@ def _conflict_in_sources_and_keys(arguments: RestoreArguments) -> tuple[str, str
 
 
 def _conflict_in_real_restore(arguments: RestoreArguments) -> tuple[str, str] | None:
-    """Return a conflict among the options that only a real restore with the kit has, and what to do."""
+    """Return a conflict among the options that only a real restore has, and what to do."""
     if arguments.although_running and (arguments.trial or not arguments.is_packaged):
         return "--although-running is only for a real restore with --kit", "leave it out"
+    if arguments.stopped_ms is not None and (arguments.although_running or arguments.trial):
+        return "--stopped-at is not for a restore beside a site that may be running", "leave it out"
+    if arguments.stopped_ms is not None and arguments.after_break_in:
+        return "after a break-in, a copy of the site may still be running", "leave out --stopped-at"
     if arguments.after_break_in and arguments.own_key:
         return "after a break-in, nothing on a former machine can be trusted", "use --kit FILE on a new machine"
     if arguments.after_break_in and arguments.kit is None:
@@ -192,7 +196,7 @@ def _restore_into_directory(session: Session, arguments: RestoreArguments) -> in
     restoration, document = steps.build_incarnation(prepared, plan, session.output, now_ms)
     document["inherited_backups"] = str(directory / INHERITED_BACKUPS) if plan.inherited_backups else None
     if arguments.dry_run:
-        return steps.end_dry_run(document, session.output)
+        return steps.end_dry_run(arguments, document, session.output)
     with _write_key_with_rollback(kek, arguments.write_kek):
         steps.write_node(plan, restoration, session.output, now_ms)
     trails = copy_audit_trails(directory, arguments.source, restoration.state)

@@ -70,6 +70,8 @@ def build_restore_document(
         "skipped_codes": closed.skipped_max,
         "hotp_tokens": [{"user": user, "token": token} for user, token in closed.jumped],
         "totp_from": closed.totp_from_ms,
+        "totp_wait_seconds": count_seconds_until(closed.totp_from_ms, now_ms),
+        "stopped_at": closed.stopped_ms,
         "closed_tokens": [{"user": user, "token": token} for user, token in closed.shut],
         "recovery_codes": [{"user": user, "codes": codes} for user, codes in closed.recovery_codes],
         "bypasses": [{"user": user, "until": until_ms} for user, until_ms in closed.bypasses],
@@ -85,6 +87,11 @@ def build_restore_document(
         "undone_revocations": rows_of(undone),
         **_describe_undone_changes(ends, RevocationIndex(kept), RevocationIndex(undone)),
     }
+
+
+def count_seconds_until(totp_from_ms: int, now_ms: int) -> int | None:
+    """For how long time-based tokens are still refused. None if there are none."""
+    return max(0, round((totp_from_ms - now_ms) / 1000)) if totp_from_ms else None
 
 
 def _count_records(state: State) -> dict[str, int]:

@@ -41,6 +41,9 @@ def describe_data(document: Document) -> Iterator[str]:
         yield f"Skipped: {problem}"
     yield from _list_unrecognized(source["unrecognized"])
     yield from describe_revocations(document)
+    if document["stopped_at"] is not None:
+        effect = "Time-based tokens work at once." if document["totp_wait_seconds"] == 0 else ""
+        yield f"You have stated that the old site stopped at {moment(document['stopped_at'])}. {effect}".rstrip()
 
 
 def describe_revocations(document: Document) -> Iterator[str]:
@@ -182,7 +185,7 @@ def describe_skipped_codes(document: Document) -> str:
 
 
 def describe_codes(document: Document) -> Iterator[str]:
-    if document["totp_from"]:
+    if document["totp_wait_seconds"]:
         yield f"Time-based tokens accept codes again from {moment(document['totp_from'])} on."
     if tokens := len(document["hotp_tokens"]):
         yield (

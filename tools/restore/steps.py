@@ -29,6 +29,7 @@ from tools.restore.restore_report import build_dry_run_report
 from tools.restore.result_document import LISTED_MAX
 from tools.restore.revocation_counts import describe_row, rows_of
 from tools.restore.site_folder import backup_folder_of
+from tools.times import moment
 
 
 def read_source(
@@ -75,7 +76,12 @@ def choose_operator(named: str | None, prepared: PreparedRestore) -> tuple[str |
 
 
 def options_in(arguments: RestoreArguments) -> Options:
-    return Options(arguments.counter_jump, arguments.accept_earlier_clock, arguments.keep_one_time_codes)
+    return Options(
+        arguments.counter_jump,
+        arguments.accept_earlier_clock,
+        arguments.keep_one_time_codes,
+        stopped_ms=arguments.stopped_ms,
+    )
 
 
 def build_incarnation(
@@ -116,6 +122,11 @@ def check_result(prepared: PreparedRestore, plan: RestorePlan, restoration: Rest
             "these time-based tokens were used at a time that this machine's clock has not reached, and accept no code"
             f" until then: {', '.join(ahead)}; check the clock, and if it is right, replace them"
         )
+    if plan.options.stopped_ms is not None and restoration.closed.stopped_ms is None:
+        why = "a later incarnation can't be read, and may have run at any time"
+        if restoration.closed.ran_until_ms:
+            why = f"the old site was still running at {moment(restoration.closed.ran_until_ms)}"
+        yield f"--stopped-at is ignored, because {why}; time-based tokens wait as usual"
     folder = backup_folder_of(restoration.state)
     last = max(prepared.later.ends, key=lambda end: end.stamp_ms, default=None)
     if last and last.is_proven and last.folder not in {None, folder} and plan.options.trial is None:
@@ -131,8 +142,9 @@ def write_node(plan: RestorePlan, restoration: Restoration, output: Output, now_
         write_restored(RealFiles(), plan, restoration, os.urandom, now_ms, progress.part)
 
 
-def end_dry_run(document: dict[str, Any], output: Output) -> int:
+def end_dry_run(arguments: RestoreArguments, document: dict[str, Any], output: Output) -> int:
     of_node = dict.fromkeys(("incarnation_id", "member_id", "config", "profile", "kek"))
     output.answer(document | of_node | {"dry_run": True})
-    print_report(build_dry_run_report(document), output)
+    may_state_stop = arguments.stopped_ms is None and not (arguments.after_break_in or arguments.although_running)
+    print_report(build_dry_run_report(document, may_state_stop=may_state_stop), output)
     return RestoreExit.OK

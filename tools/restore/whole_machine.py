@@ -81,7 +81,7 @@ def restore_machine(session: Session, arguments: RestoreArguments) -> int:
     if arguments.dry_run:
         _, prepared, plan = _plan_restore(host, arguments, session)
         _, document = steps.build_incarnation(prepared, plan, output, system_wall_ms())
-        return steps.end_dry_run(document, output)
+        return steps.end_dry_run(arguments, document, output)
     with host.changing():
         host.check_free_for(_command_name(arguments))
         record = (
