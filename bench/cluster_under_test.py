@@ -194,7 +194,7 @@ class ClusterUnderTest:
 
     async def _ready(self, name: str, poll_s: float) -> Started:
         began = self._began[name]
-        while not _listens(self.endpoints[name]):
+        while not is_listening(self.endpoints[name]):
             self._check_alive(name)
             await asyncio.sleep(poll_s)
         listens_s = time.monotonic() - began
@@ -235,7 +235,7 @@ async def running(cluster: ClusterUnderTest) -> AsyncIterator[None]:
         await asyncio.to_thread(cluster.stop)
 
 
-def _listens(endpoint: str) -> bool:
+def is_listening(endpoint: str) -> bool:
     host, _, port = endpoint.rpartition(":")
     try:
         socket.create_connection((host, int(port)), timeout=1.0).close()

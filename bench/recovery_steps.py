@@ -11,20 +11,23 @@ import time
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Final
 
 import psutil
 
+from bench import etcd
 from bench.backups import MIB, profile_file
 from bench.cluster_under_test import KEK_FILE, NO_DATA_FILES, POLL_S, READY_S, ClusterUnderTest
 from bench.data_files import NOW_S, set_age
 from bench.open_loop import SignIns
 from bench.population import IdleUsers, LoadUser
 from bench.ports import LOOPBACK, free_ports
-from bench.stored_site import A_SECOND, BACKUPS, FIRST, SUMMARY
+from bench.stored_site import A_SECOND, APP, APP_PERIOD_S, APP_USER, BACKUPS, FIRST, SUMMARY
 from bench.stream import profile_of
 from cluster.node.directory import DATA_FILE
+from factors.otp import code_at
 from watchword.client import Client
 
 SAMPLE_S: Final = 0.2
@@ -39,49 +42,62 @@ class Site:
     """One release with one number of users. `stored` is only read, and the nodes run in `scratch`."""
 
     def __init__(self, source: Path, stored: Path, scratch: Path, users: int, load_s: float, save: Save) -> None:
-        self._source, self._stored, self._scratch = source, stored, scratch
-        self._users, self._load_s, self.save = users, load_s, save
+        self._source, self._stored, self.scratch = source, stored, scratch
+        self.users, self._load_s, self.save = users, load_s, save
         self._idle = IdleUsers(min(users, SIGNING_IN))
         self._cluster: ClusterUnderTest | None = None
         self.step_s_max = READY_S + 4 * load_s + users * STEP_S_PER_USER
 
     async def generate(self, archive_s: int) -> None:
         """Write the site's files, unless an earlier run has left them."""
-        self._scratch.mkdir()
+        self.scratch.mkdir()
         if not (self._stored / SUMMARY).exists():
             shutil.rmtree(self._stored, ignore_errors=True)
-            await self._run("bench.stored_site", self._stored, self._users, archive_s, figure="generate")
+            await self._run("bench.stored_site", self._stored, self.users, archive_s, figure="generate")
         self.save("data_file_mib", (self._stored / FIRST / DATA_FILE).stat().st_size / MIB)
 
     async def restore(self) -> None:
-        summary, folder = self._read_summary(), self._copy("restored", FIRST)
-        endpoint, options = _choose_addresses()
-        options += ["--dir", str(folder / FIRST), "--name", FIRST, "--kek", str(folder / KEK_FILE)]
-        began = time.monotonic()
-        answer = await self._watchword("restore", self._stored / BACKUPS, *options, figure="restore_command")
-        assert answer["index"] == summary["last_index"], f"the archive was not restored to its end: {answer}"
-        cluster = ClusterUnderTest(folder, {FIRST: endpoint}, {}, self._source)
-        cluster.start()
-        try:
-            await cluster.ready(timeout_s=None, poll_s=SAMPLE_S / 4)
-            async with Client(profile_of(cluster, FIRST)) as client:
-                await _sign_in(client, LoadUser(0, summary["first_user_counter"] + COUNTER_JUMP))
+        summary = self._read_summary()
+        async with self._restored(self._stored / BACKUPS, figure="restore_command") as (answer, client, began):
+            assert answer["index"] == summary["last_index"], f"the archive was not restored to its end: {answer}"
+            await _sign_in(client, LoadUser(0, summary["first_user_counter"] + COUNTER_JUMP))
             self.save("restore_s", time.monotonic() - began)
-        finally:
-            cluster.kill_all()
+
+    async def restore_after_stop(self) -> None:
+        """From the backup alone, as etcd does. Without an archive, the apps' wait weighs the most."""
+        stopped_s = self._read_summary()["stopped_ms"] / 1000
+        (backup,) = (self._stored / BACKUPS).glob("*.backup")
+        stop = ("--stopped-at", datetime.fromtimestamp(stopped_s, UTC).isoformat())
+        async with self._restored(backup, *stop, figure="file_restore_command") as (answer, client, began):
+            self.save("file_restore_serves_s", time.monotonic() - began)
+            await asyncio.sleep(answer["totp_from"] / 1000 - time.time())
+            verdict = await client.verify(APP_USER, code_at(APP, int(time.time()) // APP_PERIOD_S))
+            assert verdict.accepted, f"the app's code was rejected: {verdict.reason}"
+            self.save("file_restore_s", time.monotonic() - began)
+
+    async def compare_with_etcd(self) -> None:
+        """One member, whose snapshot is as large as our backup."""
+        folder = self.scratch / "etcd"
+        async with etcd.running(folder, 1) as member:
+            await member.fill((self._stored / FIRST / DATA_FILE).stat().st_size)
+            self.save("etcd_snapshot_s", await member.save_snapshot(folder / "snapshot"))
+            self.save("etcd_snapshot_mib", (folder / "snapshot").stat().st_size / MIB)
+            self.save("etcd_restore_s", await member.restore_snapshot(folder / "snapshot"))
         shutil.rmtree(folder)
 
     async def drill(self) -> None:
         stored = self._stored
-        await self._watchword("drill", "--from", stored / BACKUPS, "--kek", stored / KEK_FILE, figure="drill")
+        await self.watchword("drill", "--from", stored / BACKUPS, "--kek", stored / KEK_FILE, figure="drill")
 
     async def back_up_idle(self) -> None:
-        await self._back_up(await self._grow_to(1), "backup")
+        cluster = await self.grow_to(1)
+        await until_idle(cluster)
+        await self._back_up(cluster, "backup")
 
     async def back_up_busy(self) -> None:
         """Sign-ins run alone before and after. Short backups are repeated, so that a p99 has enough sign-ins."""
-        cluster, ended = await self._grow_to(1), list[float]()
-        async with self._signing_in(cluster, "busy_backup") as load:
+        cluster, ended = await self.grow_to(1), list[float]()
+        async with self.signing_in(cluster, "busy_backup") as load:
             first = time.time()
             await asyncio.sleep(self._load_s / 2)
             began = time.time()
@@ -94,17 +110,17 @@ class Site:
         self.save("busy_backup_p99_ms", load.during((began, ended[-1]))["p99_ms"])
 
     async def join_quietly(self) -> None:
-        cluster = await self._grow_to(1)
+        cluster = await self.grow_to(1)
         name = await self._admit(cluster)
-        async with self._signing_in(cluster, "join"):
+        async with self.signing_in(cluster, "join"):
             self.save("join_s", await self._start(cluster, name))
             await _until_all_vote(cluster)
 
     async def join_during_write(self) -> None:
-        cluster = await self._grow_to(1)
+        cluster = await self.grow_to(1)
         name, never_s = await self._admit(cluster), int(NO_DATA_FILES["age_s"])
         assert await cluster.leader() == FIRST, "the leader has changed"
-        async with self._signing_in(cluster, "writing_join"):
+        async with self.signing_in(cluster, "writing_join"):
             set_age(cluster, never_s, NOW_S)
             while not (written := next((cluster.directory / FIRST).glob(f"{DATA_FILE}.*.tmp"), None)):  # noqa: ASYNC110 - another process
                 await asyncio.sleep(POLL_S)
@@ -119,9 +135,9 @@ class Site:
             await _until_all_vote(cluster)
 
     async def kill_leader(self) -> None:
-        cluster = await self._grow_to(3)
+        cluster = await self.grow_to(3)
         await _until_all_vote(cluster)
-        async with self._signing_in(cluster, "killed_leader"):
+        async with self.signing_in(cluster, "killed_leader"):
             await asyncio.sleep(self._load_s / 10)
             self.save_memory()
             await asyncio.to_thread(cluster.kill, await cluster.leader())
@@ -141,10 +157,28 @@ class Site:
     def _read_summary(self) -> Any:
         return json.loads((self._stored / SUMMARY).read_bytes())
 
-    def _copy(self, name: str, left_out: str) -> Path:
-        return shutil.copytree(self._stored, self._scratch / name, ignore=shutil.ignore_patterns(BACKUPS, left_out))
+    @asynccontextmanager
+    async def _restored(self, source: Path, *words: str, figure: str) -> AsyncIterator[tuple[Any, Client, float]]:
+        """Restore a node, and run it. Once it serves, yields the report, a client, and when the command began."""
+        folder = self._copy("restored", FIRST)
+        endpoint, options = _choose_addresses()
+        options += ["--dir", str(folder / FIRST), "--name", FIRST, "--kek", str(folder / KEK_FILE)]
+        began = time.monotonic()
+        answer = await self.watchword("restore", source, *options, *words, figure=figure)
+        cluster = ClusterUnderTest(folder, {FIRST: endpoint}, {}, self._source)
+        cluster.start()
+        try:
+            await cluster.ready(timeout_s=None, poll_s=SAMPLE_S / 4)
+            async with Client(profile_of(cluster, FIRST)) as client:
+                yield answer, client, began
+        finally:
+            cluster.kill_all()
+        shutil.rmtree(folder)
 
-    async def _grow_to(self, nodes: int) -> ClusterUnderTest:
+    def _copy(self, name: str, left_out: str) -> Path:
+        return shutil.copytree(self._stored, self.scratch / name, ignore=shutil.ignore_patterns(BACKUPS, left_out))
+
+    async def grow_to(self, nodes: int) -> ClusterUnderTest:
         """Start the nodes that no earlier step has started."""
         if self._cluster is None:
             folder = self._copy("live", DATA_FILE)
@@ -159,9 +193,9 @@ class Site:
 
     async def _admit(self, cluster: ClusterUnderTest) -> str:
         name, (endpoint, options) = f"node-{len(cluster.endpoints) + 1}", _choose_addresses()
-        token = (await self._watchword("node", "invite", "--profile", profile_file(cluster)))["token"]
+        token = (await self.watchword("node", "invite", "--profile", profile_file(cluster)))["token"]
         options += ["--name", name, "--token", token, "--kek", str(cluster.directory / KEK_FILE)]
-        await self._watchword("node", "join", "--dir", cluster.directory / name, *options)
+        await self.watchword("node", "join", "--dir", cluster.directory / name, *options)
         cluster.endpoints[name] = endpoint
         return name
 
@@ -177,12 +211,12 @@ class Site:
 
     async def _back_up(self, cluster: ClusterUnderTest, figure: str = "") -> None:
         """Without the key, the command doesn't decrypt the file, which the operator's own machine would do."""
-        file, options = self._scratch / "live.backup", ("--profile", profile_file(cluster), "--without-key")
-        await self._watchword("backup", "create", file, *options, figure=figure)
+        file, options = self.scratch / "live.backup", ("--profile", profile_file(cluster), "--without-key")
+        await self.watchword("backup", "create", file, *options, figure=figure)
         await asyncio.to_thread(file.unlink)
 
     @asynccontextmanager
-    async def _signing_in(self, cluster: ClusterUnderTest, figure: str) -> AsyncIterator[SignIns]:
+    async def signing_in(self, cluster: ClusterUnderTest, figure: str) -> AsyncIterator[SignIns]:
         """The client has its default settings and knows all nodes, including one that is about to join."""
         load = SignIns()
         async with Client(replace(profile_of(cluster, FIRST), endpoints=tuple(cluster.endpoints.values()))) as client:
@@ -202,17 +236,18 @@ class Site:
         self.save(f"{figure}_failed", load.errors.total())
         self.save(f"{figure}_slowest_s", max(call.took_s for _, call in load.calls if not call.error))
 
-    async def _watchword(self, *words: object, figure: str = "") -> Any:
-        return json.loads(await self._run("tools.main", *words, "--json", figure=figure))
+    async def watchword(self, *words: object, figure: str = "", given: bytes = b"") -> Any:
+        """Run a command with `given` on its standard input, and return its JSON."""
+        return json.loads(await self._run("tools.main", *words, "--json", figure=figure, given=given))
 
-    async def _run(self, *words: object, figure: str) -> bytes:
+    async def _run(self, *words: object, figure: str, given: bytes = b"") -> bytes:
         """Run a module of the release. The memory and the processor time include those of a drill's node."""
-        environment = os.environ | {"PYTHONPATH": str(self._source), "TMPDIR": str(self._scratch)}
-        began, used_s, peak_mib, pipe = time.monotonic(), _children_s(), 0.0, asyncio.subprocess.PIPE
+        environment = os.environ | {"PYTHONPATH": str(self._source), "TMPDIR": str(self.scratch)}
+        began, used_s, peak_mib, pipe = time.monotonic(), children_s(), 0.0, asyncio.subprocess.PIPE
         process = await asyncio.create_subprocess_exec(
             sys.executable, "-m", *map(str, words), cwd=self._source, env=environment, stdin=pipe, stdout=pipe
         )
-        ending = asyncio.create_task(process.communicate(b""))
+        ending = asyncio.create_task(process.communicate(given))
         try:
             while not ending.done():
                 with suppress(psutil.NoSuchProcess):
@@ -228,14 +263,16 @@ class Site:
         assert process.returncode == 0, f"{words[:2]} has ended with exit code {process.returncode}: {printed!r}"
         if figure:
             self.save(f"{figure}_s", time.monotonic() - began)
-            self.save(f"{figure}_processor_s", _children_s() - used_s)
+            self.save(f"{figure}_processor_s", children_s() - used_s)
             self.save(f"{figure}_peak_mib", peak_mib)
         return printed
 
 
 STEPS: Final[dict[str, Callable[[Site], Awaitable[None]]]] = {
     "restore": Site.restore,
+    "stopped-restore": Site.restore_after_stop,
     "drill": Site.drill,
+    "etcd": Site.compare_with_etcd,
     "backup": Site.back_up_idle,
     "busy-backup": Site.back_up_busy,
     "join": Site.join_quietly,
@@ -247,6 +284,13 @@ STEPS: Final[dict[str, Callable[[Site], Awaitable[None]]]] = {
 async def _sign_in(client: Client, user: LoadUser) -> None:
     answer = await client.verify(user.user_id, user.next_code(), application="VPN", address="198.18.100.100")
     assert answer.accepted, f"a right code was rejected: {answer.reason}"
+
+
+async def until_idle(cluster: ClusterUnderTest) -> None:
+    """Wait until the sign-ins of an earlier step no longer count."""
+    async with Client(profile_of(cluster, FIRST)) as client:
+        while (await client.get_status()).has_sign_ins:  # noqa: ASYNC110 - another process
+            await asyncio.sleep(SAMPLE_S)
 
 
 async def _until_all_vote(cluster: ClusterUnderTest) -> None:
@@ -267,7 +311,7 @@ def _list_family(pid: int) -> list[psutil.Process]:
     return [process, *process.children(recursive=True)]
 
 
-def _children_s() -> float:
+def children_s() -> float:
     """The processor time of the child processes that have ended."""
     times = os.times()
     return times.children_user + times.children_system

@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Final
 
 from bench.cluster_under_test import CLIENT, KEK_FILE, NO_DATA_FILES
-from bench.population import LoadUser, users_and_tokens
+from bench.population import LoadUser, secret_of, users_and_tokens
 from bench.ports import LOOPBACK, free_ports
 from bench.real_users import after_tail, records_of, with_real_users, write_tail
 from cluster.node import bootstrap
@@ -33,6 +33,8 @@ from cluster.state.core.records import Role
 from cluster.state.core.results import Reason
 from cluster.state.sign_in.commands import Verify
 from cluster.state.sign_in.records import ATTEMPTS
+from cluster.state.tokens.records import TOKENS, Token, TokenStatus, TokenType
+from cluster.state.users.records import USERS, User
 from datastore.archive import archive_name, write_archive
 from datastore.backups.files import BackupFiles
 from datastore.backups.names import backup_name
@@ -40,14 +42,19 @@ from datastore.datafile import Identity, Position, write_data_file
 from datastore.files import RealFiles, write_file
 from datastore.keys import KeyRing, key_text, new_kek, write_kek_file
 from datastore.segment import JournalEntry
+from factors.otp import Algorithm, Otp
 
 A_SECOND: Final = 10  # sign-ins
 FIRST, BACKUPS, SUMMARY = "node-1", "backups", "site.json"
+APP_USER: Final = "app@example.org"  # the only user with a time-based token
+APP: Final = Otp(secret_of(-1), Algorithm.SHA1, 6)
+APP_PERIOD_S: Final = 30
+STOPPED_FOR_S: Final = 180  # when the files are written
 
 
 def write_site(folder: Path, users: int, archive_s: int) -> None:
     """The summary is written last. Only the users who sign in are loaded into a state, which saves minutes."""
-    files, began_ms = RealFiles(), system_wall_ms() - archive_s * 1_000
+    files, began_ms = RealFiles(), system_wall_ms() - (archive_s + STOPPED_FOR_S) * 1_000
     (folder / BACKUPS).mkdir(mode=0o700, parents=True)
     keys = KeyRing.generate(new_kek(os.urandom), os.urandom)
     write_kek_file(files, str(folder / KEK_FILE), key_text(keys.kek))
@@ -64,7 +71,9 @@ def write_site(folder: Path, users: int, archive_s: int) -> None:
 
     backup = folder / BACKUPS / backup_name(identity, at.index, began_ms)
     further = chain.from_iterable(records_of(number, at.stamp_ms) for number in range(users))
-    records = _sort_records(chain(empty.records(), users_and_tokens(users, at.stamp_ms), further))
+    records = _sort_records(
+        chain(empty.records(), users_and_tokens(users, at.stamp_ms), further, _make_app_user(at.stamp_ms))
+    )
     position = Position(at.index, at.term, at.stamp_ms, at.running_digest)
     write_data_file(files, str(backup), identity, keys, os.urandom, 1, position, began_ms, records)
     (folder / FIRST / DATA_FILE).unlink()
@@ -74,7 +83,17 @@ def write_site(folder: Path, users: int, archive_s: int) -> None:
     state = with_real_users(empty, len(active))
     _write_archive(folder / BACKUPS, state, identity, keys, islice(cycle(active), archive_s * A_SECOND))
     summary = {"endpoint": str(client), "last_index": state.position.index, "first_user_counter": active[0].counter}
+    summary["stopped_ms"] = state.position.stamp_ms
     (folder / SUMMARY).write_text(json.dumps(summary), encoding="utf-8")
+
+
+def _make_app_user(now_ms: int) -> Iterator[Record]:
+    token_id = "a" * 16
+    token = Token(
+        APP_USER, TokenType.TOTP, TokenStatus.ACTIVE, APP.algorithm, APP.digits, APP_PERIOD_S, APP.secret, now_ms
+    )
+    yield USERS.name, APP_USER.encode(), USERS.encode(User(enabled=True, created_ms=now_ms, token_ids=(token_id,)))
+    yield TOKENS.name, token_id.encode(), TOKENS.encode(token)
 
 
 def _sort_records(records: Iterable[Record]) -> Iterator[Record]:

@@ -146,11 +146,14 @@ def find_violations(
     users = set[bytes]()
     for piece in state.pieces(USERS):  # in small steps, since a node runs this beside its event loop
         users.update(piece)
+        on_progress(done, total)
     for table in _OF_USERS:
-        unknown = sum(len(set(piece) - users) for piece in filter(None, state.pieces(table)))
+        unknown = 0
+        for piece in filter(None, state.pieces(table)):
+            unknown += len(set(piece) - users)
+            on_progress(done, total)
         if unknown:
             yield Violation(table.name, f"{unknown} records belong to no user")
-        on_progress(done, total)
     yield from _check_members(state)
 
 
