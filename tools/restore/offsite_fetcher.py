@@ -8,6 +8,7 @@ what its name says. A file that can't be downloaded stops the restore, because s
 import shutil
 import tarfile
 import tempfile
+import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
@@ -74,6 +75,7 @@ class FetchResult:
     `skipped` names the files that were not authentic. `highest` is the number of the latest incarnation.
     `incarnation` names the one whose history was chosen, and `histories` are all that were examined.
     `with_other_keys` has the incarnation, the last entry and the keys' IDs of each file that the kit doesn't open.
+    `last_stored_s` is when the cluster's newest file was stored, as of `listed_s` on this machine's monotonic clock.
     """
 
     skipped: list[str] = field(default_factory=list)
@@ -81,6 +83,8 @@ class FetchResult:
     incarnation: str = ""
     histories: Sequence[History] = ()
     with_other_keys: list[tuple[int, int, tuple[str, ...]]] = field(default_factory=list)
+    last_stored_s: int = 0
+    listed_s: float = 0.0
 
 
 class _DownloadedBackup(NamedTuple):
@@ -97,6 +101,12 @@ def trusted_keys(keys: OpeningKeys, wanted: RecoveryTarget) -> OpeningKeys:
     The recovery key proves nothing, since its public half is in the site file and seals files for it.
     """
     return keys if wanted.recovery_key_files == "use" else OpeningKeys(keys.keks)
+
+
+def is_of_cluster(stored: Stored, cluster_id: str) -> bool:
+    """Whether a file's name says that it belongs to this cluster."""
+    said = names.parse_stored_name(stored.name)
+    return said is not None and cluster_id.startswith(said.cluster)
 
 
 class OffsiteFetcher:
@@ -204,11 +214,12 @@ class OffsiteFetcher:
 
     def _list_stored_files(self) -> Iterator[Stored]:
         before_ms = self._wanted.stored_before_ms
-        return (
-            stored
-            for stored in self._store.versions()
-            if before_ms is None or (stored.stored_s + 1) * 1000 <= before_ms
-        )
+        for stored in self._store.versions():
+            if stored.stored_s > self._result.last_stored_s and is_of_cluster(stored, self._cluster_id):
+                self._result.last_stored_s = stored.stored_s
+            if before_ms is None or (stored.stored_s + 1) * 1000 <= before_ms:
+                yield stored
+        self._result.listed_s = time.monotonic()
 
     def _find_histories(self, copies: dict[str, Copies]) -> list[History]:
         """List the histories to choose from. An incarnation that had ended before a usable one began is left out."""

@@ -2,6 +2,8 @@
 
 Only a proof stops the restore: a node that shows this cluster's certificate, or a new file of this cluster in the
 backup folder or off site. A fenced node does not listen for clients, so it gives no such proof. Silence proves nothing.
+
+The source is watched from the moment before it is read, so the time of reading counts toward the wait.
 """
 
 import asyncio
@@ -20,7 +22,6 @@ from typing import Any, Final
 
 from agent.machine.host import Host
 from agent.offsite.access import StoreFailed
-from agent.offsite.names import parse_stored_name
 from cluster.node.certificates.own_credentials import issue_node_credentials
 from cluster.node.certificates.tls_files import node_of_certificate
 from cluster.node.clock import system_wall_ms
@@ -33,6 +34,7 @@ from datastore.errors import DatastoreError
 from datastore.header import header_of
 from tools.install import kit_offsite, kits
 from tools.restore.addresses import site_file_of
+from tools.restore.offsite_fetcher import FetchResult, is_of_cluster
 from tools.restore.preparation import PreparedRestore
 from tools.restore.restore_keys import RestoreKeys
 from tools.restore.site_folder import backup_folder_of, backups_table
@@ -75,8 +77,41 @@ class OldSiteCheck:
         )
 
 
-def check_stopped(keys: RestoreKeys, prepared: PreparedRestore, source: Path | None, host: Host) -> OldSiteCheck:
-    """Look for the old site, and return where it was not found. Raises FailedPrecondition if it runs."""
+@dataclass(frozen=True, slots=True)
+class FolderListing:
+    """The names in a folder, as of `listed_s` on the monotonic clock."""
+
+    folder: Path
+    names: frozenset[str]
+    listed_s: float
+
+    @classmethod
+    def of(cls, folder: Path) -> "FolderListing":
+        """Raises DatastoreError."""
+        names = frozenset(BackupFiles().list(str(folder)))
+        return cls(folder, names, time.monotonic())
+
+
+def list_source(source: Path | None) -> FolderListing | None:
+    """Call this before the source is read. None unless it is a folder that can be listed in time."""
+    listings = list[FolderListing]()
+
+    def list_folder(folder: Path) -> None:
+        with suppress(DatastoreError):
+            listings.append(FolderListing.of(folder))
+
+    if source is not None:
+        _run_in_threads(STATUS_S, [partial(list_folder, source)], until=lambda: False)
+    return next(iter(listings), None)
+
+
+def check_stopped(
+    keys: RestoreKeys, prepared: PreparedRestore, source: Path | None, before: FolderListing | None, host: Host
+) -> OldSiteCheck:
+    """Look for the old site, and return where it was not found. Raises FailedPrecondition if it runs.
+
+    `before` is the result of `list_source`.
+    """
     recovered = prepared.recovered
     ends = [end for end in prepared.later.ends if end.is_proven]
     folder = ends[-1].folder if ends else backup_folder_of(recovered.state)
@@ -91,7 +126,7 @@ def check_stopped(keys: RestoreKeys, prepared: PreparedRestore, source: Path | N
             profile = replace(load_profile(Path(temporary, "kit", "client.toml")), incarnation_file=None)
         addresses = tuple(sorted({*(profile.endpoints if profile else ()), *_list_former_addresses(prepared)}))
         answered = list[str]()
-        watch = _FolderWatch(folder, cluster_id)
+        watch = _FolderWatch(folder, cluster_id, before if before and before.folder == folder else None)
         attempts = (
             partial(_try_node, address, _make_tls_context(roots, profile), cluster_id, answered.append)
             for address in addresses
@@ -104,9 +139,8 @@ def check_stopped(keys: RestoreKeys, prepared: PreparedRestore, source: Path | N
         raise _still_running_error(f"it has just written {watch.added}", has_quorum=True)
     # In another namespace, neither the names nor the folder lead to the old site.
     looks_off_site = source is None or (host.container and "offsite" in backups_table(site_file_of(recovered.state)))
-    return OldSiteCheck(
-        addresses, folder if watch.is_listed else None, _check_offsite(keys, host) if looks_off_site else ""
-    )
+    offsite = _check_offsite(keys, host, prepared.fetched) if looks_off_site else ""
+    return OldSiteCheck(addresses, folder if watch.is_listed else None, offsite)
 
 
 def find_quorum(prepared: PreparedRestore) -> str | None:
@@ -141,7 +175,7 @@ def _list_former_addresses(prepared: PreparedRestore) -> set[str]:
     return addresses | {address for end in prepared.later.ends if end.is_proven for address in end.addresses}
 
 
-def _check_offsite(keys: RestoreKeys, host: Host) -> str:
+def _check_offsite(keys: RestoreKeys, host: Host, fetched: FetchResult | None) -> str:
     """Watch the off-site storage, and return a sentence on what was seen. It waits only if the last file is recent.
 
     Raises FailedPrecondition if a file of the cluster arrives.
@@ -153,15 +187,17 @@ def _check_offsite(keys: RestoreKeys, host: Host) -> str:
     last_stored_s = list[int]()
 
     def find_last_stored_s() -> int:
-        named = ((stored.stored_s, parse_stored_name(stored.name)) for stored in store.versions())
-        return max((at_s for at_s, said in named if said and reader.cluster_id.startswith(said.cluster)), default=0)
+        own_files = (stored for stored in store.versions() if is_of_cluster(stored, reader.cluster_id))
+        return max((stored.stored_s for stored in own_files), default=0)
 
     def watch() -> None:
         with suppress(StoreFailed, OSError, WatchwordError):
-            before_s = after_s = find_last_stored_s()
-            if before_s > time.time() - RECENT_S:
-                time.sleep(wait_s)
-                after_s = find_last_stored_s()
+            before_s = fetched.last_stored_s if fetched else find_last_stored_s()
+            listed_s = fetched.listed_s if fetched else time.monotonic()
+            is_recent = before_s > time.time() - RECENT_S
+            if is_recent:
+                time.sleep(max(0, listed_s + wait_s - time.monotonic()))
+            after_s = find_last_stored_s() if is_recent or fetched else before_s
             last_stored_s.extend((before_s, after_s))
 
     with kit_offsite.store_of(reader, host) as store:
@@ -233,10 +269,11 @@ async def _has_quorum(profile: Profile) -> bool | None:
 
 
 class _FolderWatch:
-    """Watches a folder for LOOK_S. `added` becomes the path of a new file of the cluster."""
+    """Watches a folder until WATCH_S after its first listing. `added` becomes the path of a new file of the cluster."""
 
-    def __init__(self, folder: Path | None, cluster_id: str) -> None:
+    def __init__(self, folder: Path | None, cluster_id: str, first_listing: FolderListing | None) -> None:
         self._folder = folder
+        self._first_listing = first_listing
         self._cluster_id = cluster_id
         self.added = ""
         self.is_listed = False
@@ -244,14 +281,16 @@ class _FolderWatch:
     def run(self) -> None:
         if self._folder is None:
             return
-        deadline = time.monotonic() + WATCH_S
         with suppress(DatastoreError):
-            known = {*BackupFiles().list(str(self._folder))}
-            while time.monotonic() < deadline and not self.added:
-                time.sleep(POLL_S)
-                new = (str(self._folder / name) for name in BackupFiles().list(str(self._folder)) if name not in known)
+            first = self._first_listing or FolderListing.of(self._folder)
+            while True:
+                latest = FolderListing.of(self._folder)
+                new = (str(self._folder / name) for name in latest.names - first.names)
                 self.added = next(filter(self._is_own, new), "")
                 self.is_listed = True
+                if self.added or latest.listed_s >= first.listed_s + WATCH_S:
+                    return
+                time.sleep(POLL_S)
 
     def _is_own(self, path: str) -> bool:
         with suppress(DatastoreError):

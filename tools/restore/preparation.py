@@ -68,6 +68,7 @@ class PreparedRestore:
     failures: tuple[str, ...] = ()
     later: LaterFindings = field(default_factory=LaterFindings)
     choice: Choice = field(default_factory=Choice)
+    fetched: FetchResult | None = None  # if the source is the off-site storage
 
 
 def prepare(request: RestoreRequest, purpose: Purpose, output: Output, now_ms: int) -> PreparedRestore:
@@ -155,7 +156,7 @@ def _judge_findings(
         return PreparedRestore(recovered, tuple(warnings), tuple(faults), later, choice)
     if not request.is_after_break_in:  # that restore ends the access of all kits
         warnings += _warn_of_retired_kits(recovered, choice, request.keys)
-    return PreparedRestore(recovered, (*warnings, *faults), (), later, choice)
+    return PreparedRestore(recovered, (*warnings, *faults), (), later, choice, source.fetched)
 
 
 def _warn_of_undone_revocations(choice: Choice, unmatched_callers: list[str]) -> Iterator[str]:

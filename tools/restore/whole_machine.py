@@ -79,7 +79,7 @@ def restore_machine(session: Session, arguments: RestoreArguments) -> int:
     host = hosts.this_host()
     output = session.output
     if arguments.dry_run:
-        _, prepared, plan = _plan_restore(host, arguments, session)
+        prepared, plan = _plan_restore(host, arguments, keys_for_restore(host, arguments, session), output)
         _, document = steps.build_incarnation(prepared, plan, output, system_wall_ms())
         return steps.end_dry_run(arguments, document, output)
     with host.changing():
@@ -147,10 +147,8 @@ def _load_interrupted_restore(host: Host, arguments: RestoreArguments, output: O
 
 
 def _plan_restore(
-    host: Host, arguments: RestoreArguments, session: Session
-) -> tuple[RestoreKeys, PreparedRestore, RestorePlan]:
-    keys = keys_for_restore(host, arguments, session)
-    output = session.output
+    host: Host, arguments: RestoreArguments, keys: RestoreKeys, output: Output
+) -> tuple[PreparedRestore, RestorePlan]:
     name = arguments.name or host.name()
     address = arguments.address or str(Address(host.address(), host.port))
     if not (arguments.address or arguments.dry_run):  # during a dry run, the former node may still have the ports
@@ -179,17 +177,19 @@ def _plan_restore(
     )
     if arguments.after_break_in:
         plan = replace(plan, new_keys=break_in.make_new_keys(prepared.recovered.identity.cluster_id, system_wall_ms()))
-    return keys, prepared, plan
+    return prepared, plan
 
 
 def _write_restored_node(host: Host, arguments: RestoreArguments, session: Session) -> _RestoreRecord:
-    keys, prepared, plan = _plan_restore(host, arguments, session)
+    keys = keys_for_restore(host, arguments, session)
+    before = old_site.list_source(arguments.source)
+    prepared, plan = _plan_restore(host, arguments, keys, session.output)
     recovered = prepared.recovered
     output = session.output
     checked = None
     if not arguments.although_running:
         output.note("Checking that the old site has stopped.")
-        checked = old_site.check_stopped(keys, prepared, arguments.source, host)
+        checked = old_site.check_stopped(keys, prepared, arguments.source, before, host)
         output.note(checked.line())
     plan = restore_notice.with_notice(plan, prepared, output, has_stopped=checked is not None)
     now_ms = system_wall_ms()
