@@ -1,6 +1,7 @@
 """--stopped-at ends the wait of time-based tokens, unless anything shows that the old site has run since."""
 
 import os
+import re
 
 import pytest
 
@@ -133,3 +134,14 @@ def test_the_dry_run_suggests_the_option_with_its_risk_and_shows_its_effect(site
 def test_it_is_refused_where_the_old_site_may_be_running(site, option):
     code, said = site.run_recovery(["restore", "--kit", "kit", option, "--stopped-at", moment(site.now_ms)])
     assert (code, "--stopped-at" in said.err) == (2, True)
+
+
+def test_a_drill_prints_the_wait_of_apps_beside_its_recovery_time(site):
+    site.take_copies()
+    code, said = site.run_recovery(
+        ["drill", "--from", str(site.copies[-1]), "--kek", str(site.write_key(site.ring.kek))]
+    )
+    assert code == 0, said
+    wait = re.search(r"Recovery time: .*\nAuthenticator apps wait (\d+) s longer, unless .* --stopped-at", said.out)
+    assert wait, said.out
+    assert int(wait[1]) <= 90
