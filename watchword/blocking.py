@@ -144,6 +144,7 @@ class BlockingClient:
         self.run(call_in_loop())
 
     verify = _make_blocking(Client.verify)
+    begin_passkey = _make_blocking(Client.begin_passkey)
     add_user = _make_blocking(Client.add_user)
     get_user = _make_blocking(Client.get_user)
     find_full_names = _make_blocking(Client.find_full_names)
@@ -205,24 +206,7 @@ class BlockingClient:
     report_fraud = _make_blocking(Client.report_fraud)
     block_user = _make_blocking(Client.block_user)
     unblock_user = _make_blocking(Client.unblock_user)
-    get_site = _make_blocking(Client.get_site)
-    activate_site = _make_blocking(Client.activate_site)
-    change_application = _make_blocking(Client.change_application)
-    change_branding = _make_blocking(Client.change_branding)
-    list_applications = _make_blocking(Client.list_applications)
-    is_service_account = _make_blocking(Client.is_service_account)
     request_sync = _make_blocking(Client.request_sync)
-    record_drill = _make_blocking(Client.record_drill)
-    set_secret = _make_blocking(Client.set_secret)
-    remove_secret = _make_blocking(Client.remove_secret)
-    list_secrets = _make_blocking(Client.list_secrets)
-    add_machine = _make_blocking(Client.add_machine)
-    set_machine = _make_blocking(Client.set_machine)
-    set_location = _make_blocking(Client.set_location)
-    remove_machine = _make_blocking(Client.remove_machine)
-    list_problems = _make_blocking(Client.list_problems)
-    acknowledge_problem = _make_blocking(Client.acknowledge_problem)
-    list_machines = _make_blocking(Client.list_machines)
 
 
 class BlockingVerifier:

@@ -135,7 +135,7 @@ SECTIONS: Final[Mapping[str, Mapping[str, Declaration]]] = {
             GAUGE,
             "How full a front end's table has been.",
             labels=("client", "table"),
-            details="It covers the last 30 seconds, from 0 to 1. See [the limits](overload.md#limits).",
+            details="It covers the last 30 seconds, from 0 to 1. See [the limits](failures.md#limits-under-overload).",
         ),
         "groups_in_flight": Declaration(GAUGE, "Groups handed to the leader and not applied here yet."),
         "groups_per_entry": Declaration(HISTOGRAM, "Groups in one entry of the log."),

@@ -91,7 +91,7 @@ EVENT_KINDS: Final[Mapping[str, Kind]] = {
         said("Record of a break-in changed"),
         Tracing.ONLY_LISTED,
         alert="Record of a break-in changed",
-        subject="`record` or `began`, with the [break-in's](ransomware.md) beginning in milliseconds (0 if unknown),"
+        subject="`record` or `began`, with the [break-in's](break-in.md) beginning in milliseconds (0 if unknown),"
         " or `accept`",
     ),
     "sign_in_reported": Kind(
@@ -311,7 +311,7 @@ EVENT_KINDS: Final[Mapping[str, Kind]] = {
         said("Expired password changed"),
         Tracing.ONLY_LISTED,
         own=True,
-        note="[in the directory](expired-passwords.md)",
+        note="[in the directory](first-factor.md#let-users-change-an-expired-password)",
     ),
     "pin_changed": Kind(Category.METHODS, said("PIN changed"), Tracing.ONLY_LISTED, own=True),
     "recovery_codes_issued": Kind(
@@ -676,7 +676,7 @@ EVENT_KINDS: Final[Mapping[str, Kind]] = {
         Category.SERVERS,
         said("Certificate authority changed"),
         Tracing.ONLY_LISTED,
-        subject="The step of the [CA's replacement](stolen-disk.md)",
+        subject="The step of the [CA's replacement](break-in.md#a-disk-was-stolen)",
     ),
     "holder_certified": Kind(
         Category.SERVERS,

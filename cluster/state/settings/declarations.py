@@ -712,7 +712,7 @@ class Settings(Record, frozen=True):
         said("Failed sign-ins without a password per application and hour (0: no limit)"),
         hint=said("Above this number, the application refuses codes from new IP addresses."),
         meaning="How many sign-ins without a password may fail at one application in an hour, for all users together,"
-        " before it [refuses codes from new addresses](portal.md#the-failure-budget)."
+        " before it [refuses codes from new addresses](lockouts.md#the-failure-budget)."
         " 0: no limit.",
         number=72,
         since=7,
