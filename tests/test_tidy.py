@@ -19,7 +19,7 @@ from cluster.state.handlers import CURRENT
 ROOT = Path(__file__).resolve().parent.parent
 PACKAGES = ("factors", "datastore", "cluster", "watchword", "connectors", "frontends", "agent", "demo", "tools")
 FUNCTION_LINES_MAX = 70
-UPWARD_IMPORTS = 15  # the exceptions to the floors of the state, in .importlinter; never raise it
+UPWARD_IMPORTS = 13  # the exceptions to the floors of the state, in .importlinter; never raise it
 # Folders of tests/ that implement a method of testing, which other folders may use.
 HARNESSES = ("linearizability", "mutants", "outside", "released", "simulation")
 

@@ -16,12 +16,13 @@ from cluster.state.core import features
 from cluster.state.core.commands import Command, Effect
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.event_kinds import EVENT_KINDS
+from cluster.state.core.parts import content_of
 from cluster.state.core.records import Role
 from cluster.state.core.results import Event, OwnEvent, Result, ValuesEvent
 from cluster.state.core.store import SINGLE
 from cluster.state.rules import revisions as rule_revisions
 from cluster.state.settings.records import SETTINGS
-from cluster.state.site import contents, revisions
+from cluster.state.site import revisions
 from cluster.state.site.records import REVISIONS
 
 _FOR_USERS: Final = frozenset({Role.PORTAL, Role.RELAY, Role.CONSOLE, Role.FRONTEND})
@@ -53,7 +54,7 @@ def _rule_finder(reads: Reads) -> Finder:
 
 def _make_site_file_finder(reads: Reads) -> Finder:
     present = reads.read(REVISIONS, revisions.key_of(revisions.head_of(reads).revision))
-    return lambda _: contents.content_of(reads, present.parts if present else ())
+    return lambda _: content_of(reads, present.parts if present else ())
 
 
 _FINDERS: Final[Mapping[str, Callable[[Reads], Finder]]] = {

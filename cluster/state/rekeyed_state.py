@@ -23,6 +23,7 @@ from cluster.state.clients.records import CONNECTORS, ISSUING_KEY, ROLES, Issuin
 from cluster.state.codes_used_later import LaterTokenUse
 from cluster.state.core.commands import VERSION
 from cluster.state.core.fates import Fate
+from cluster.state.core.parts import content_of
 from cluster.state.core.records import RequestKey
 from cluster.state.core.request_memory import CLIENTS, REQUESTS
 from cluster.state.core.store import REQUEST_KEY, SINGLE, TABLES, Table, Transaction
@@ -151,7 +152,7 @@ def _replace_secrets(state: State, draft: Transaction, new: NewKeys, by: str) ->
             )
             draft.write(SECRETS, key, replace(after, set_ms=state.position.stamp_ms, set_by=by))
         elif name.startswith(SAML_KEY):  # `application prepare-key` would offer a prepared key as the new one
-            signing, *_ = saml_keys.files_in(contents.content_of(state, secret.parts))
+            signing, *_ = saml_keys.files_in(content_of(state, secret.parts))
             draft.write(SECRETS, key, replace(secret, parts=_store_parts(draft, signing)))
 
 
@@ -160,7 +161,7 @@ def _clean_site(state: State, draft: Transaction, new: NewKeys) -> None:
     files = {}
     for key in state.keys(REVISIONS):
         if revision := state.read(REVISIONS, key):
-            content = contents.content_of(state, revision.parts)
+            content = content_of(state, revision.parts)
             files[key] = _store_parts(draft, new.cleaned(content))
     cleaning.clean_site(draft, files)
 

@@ -2,9 +2,9 @@
 
 import pytest
 
+from cluster.state.core.parts import content_of
 from cluster.state.invariants import find_violations
 from cluster.state.settings.declarations import OFFERED, Group
-from cluster.state.site.contents import content_of
 from cluster.state.site.records import LOGO, SECRETS
 from connectors.look import LOGO_BYTES_MAX
 from frontends.console.notices import DONE, WRONG

@@ -22,6 +22,7 @@ from cluster.state.staff import protection as staff_protection
 from cluster.state.tokens import device_trust, passkeys
 from cluster.state.tokens.records import AddedBy
 from cluster.state.users import details as user_details
+from cluster.state.users import protected_users
 from cluster.state.users.records import UserDetails
 from tests.mutants.mutant import Mutant, Test
 from tests.raft.remedies import nothing, replacing
@@ -193,7 +194,7 @@ CREDENTIALS = (
     _row(
         "let_the_directory_change_staff",
         STAFF,
-        replacing(staff_protection, "PROTECTED_FIELDS", frozenset()),
+        replacing(protected_users, "PROTECTED_FIELDS", frozenset()),
         "staff_protection.py::test_a_directory_changes_no_address_of_staff_by_itself",
         "the directory changed staff",
     ),
@@ -214,7 +215,7 @@ CREDENTIALS = (
     _row(
         "take_the_password_of_a_new_name",
         STAFF,
-        replacing(staff_protection, "note_renamed", lambda *_: ()),
+        replacing(protected_users, "note_renamed", lambda *_: ()),
         "staff_protection.py::test_the_password_of_a_new_name_counts_only_after_approval",
         "another password",
     ),

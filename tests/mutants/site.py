@@ -5,6 +5,7 @@ from cluster.services.core.state_gateway import StateGateway
 from cluster.services.site import agents
 from cluster.services.site import site as site_service
 from cluster.state.clients import certificates, leases
+from cluster.state.core import parts
 from cluster.state.core.names import CertificateIdentity
 from cluster.state.site import contents, machines, revisions
 from cluster.state.site.records import MACHINES, NEEDS, Secret
@@ -75,7 +76,7 @@ SITE = (
     _state(
         "activate_without_parts",
         KEPT,
-        _never(contents.content_of, "None in found"),
+        _never(parts.content_of, "None in found"),
         "a_revision_needs_its_parts_and_its_secrets",
         "part_missing",
     ),
@@ -94,10 +95,8 @@ SITE = (
         "another history",
     ),
     _state("store_any_part", LIMITED, replacing(contents, "PART_BYTES_MAX", 1 << 30), _SIZE, "PART_BYTES_MAX"),
-    _state(
-        "store_any_content", LIMITED, replacing(contents, "CONTENT_BYTES_MAX", 1 << 30), _SIZE, r"activate\(content\)"
-    ),
-    _state("join_any_number_of_parts", LIMITED, replacing(contents, "PARTS_OF_CONTENT_MAX", 99), _SIZE, "many"),
+    _state("store_any_content", LIMITED, replacing(parts, "CONTENT_BYTES_MAX", 1 << 30), _SIZE, r"activate\(content\)"),
+    _state("join_any_number_of_parts", LIMITED, replacing(parts, "PARTS_OF_CONTENT_MAX", 99), _SIZE, "many"),
     _state(
         "store_any_amount",
         LIMITED,

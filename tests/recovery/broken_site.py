@@ -30,6 +30,7 @@ from cluster.state.clients.records import ROLES, Roles, Step
 from cluster.state.core.codec import pack, pack_group
 from cluster.state.core.commands import VERSION
 from cluster.state.core.fates import Kind
+from cluster.state.core.parts import content_of
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Decision
 from cluster.state.invariants import find_violations
@@ -39,7 +40,7 @@ from cluster.state.members.membership import members_of
 from cluster.state.sessions.commands import AddOwnApp, OpenByCode, OpenByLink, ShowLink
 from cluster.state.settings.commands import SetSettings
 from cluster.state.sign_in.commands import IssueBypass, Verify
-from cluster.state.site import contents, revisions
+from cluster.state.site import revisions
 from cluster.state.site.commands import ActivateSite, SetSecret
 from cluster.state.site.records import REVISIONS, SECRETS
 from cluster.state.staff.commands import OpenConsoleByCode, SetUserRole
@@ -124,7 +125,7 @@ class BrokenSite(AgingSite):
 
     @property
     def secret(self):
-        return contents.content_of(self.state, self.state.read(SECRETS, b"vpn").parts)
+        return content_of(self.state, self.state.read(SECRETS, b"vpn").parts)
 
     @property
     def tokens(self):
@@ -328,9 +329,7 @@ class Recovery:
         self.stored = RestoreKeys(OpeningKeys((site.ring.kek,)))
         site.by_nodes(break_in.ReportNoRecipients(new.root_certificate))
         stored = {int.from_bytes(key): site.state.read(REVISIONS, key).parts for key in site.state.keys(REVISIONS)}
-        files = tuple(
-            (n, site.upload(clean_site_file(contents.content_of(site.state, each)))) for n, each in stored.items()
-        )
+        files = tuple((n, site.upload(clean_site_file(content_of(site.state, each)))) for n, each in stored.items())
         site.commit(break_in.FinishNewKeys(Step.DONE, new.root_certificate, new.certificate, new.private_key, files))
         self._step()
         self._new_kit()

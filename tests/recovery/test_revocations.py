@@ -12,6 +12,7 @@ from cluster.node.restore.revocations.model import Kind
 from cluster.node.storage.replay import Until
 from cluster.state.clients.commands import AcquireLease, RevokeClient
 from cluster.state.clients.reads import issuing_key, operators
+from cluster.state.core.parts import content_of
 from cluster.state.core.records import Role
 from cluster.state.invariants import find_violations
 from cluster.state.mail.records import MAILS
@@ -21,7 +22,7 @@ from cluster.state.rules.commands import PutMemberships, ReportGroups
 from cluster.state.rules.known_groups import Membership
 from cluster.state.rules.records import Action, GroupReport, Rule
 from cluster.state.sign_in.records import PINS
-from cluster.state.site import contents, revisions
+from cluster.state.site import revisions
 from cluster.state.site.commands import ActivateSite, RemoveMachine, SetMachine
 from cluster.state.site.records import MACHINES, SECRETS, FactsWithPrograms
 from cluster.state.staff.commands import SetScopedRole, SetUserRole
@@ -98,7 +99,7 @@ class Site(RevokingSite):
 
     @property
     def secret(self):
-        return contents.content_of(self.state, self.state.read(SECRETS, b"gateway").parts)
+        return content_of(self.state, self.state.read(SECRETS, b"gateway").parts)
 
 
 @pytest.fixture

@@ -8,6 +8,7 @@ import msgspec
 
 from cluster.state.apply import State
 from cluster.state.core.commands import Command
+from cluster.state.core.parts import content_of
 from cluster.state.core.results import Code, Decision, Reason, Result
 from cluster.state.invariants import find_violations
 from cluster.state.rules.commands import ReplaceRules
@@ -15,7 +16,6 @@ from cluster.state.rules.records import Action, Rule
 from cluster.state.sessions.records import Proof
 from cluster.state.site import records
 from cluster.state.site.commands import ActivateSite, AddMachine, PutPart, RemoveMachine, ReportMachine, SetSecret
-from cluster.state.site.contents import content_of
 from tests.simulation.clients import Call
 from tests.simulation.requests import PlainRequest
 from tests.simulation.world import Violation

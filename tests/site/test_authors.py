@@ -2,8 +2,8 @@
 
 import pytest
 
+from cluster.state.core.parts import content_of
 from cluster.state.invariants import find_violations
-from cluster.state.site.contents import content_of
 from cluster.state.site.records import SECRETS
 from tests.support.rules.consoles import console_of, operator_with_passkey
 from tests.support.rules.fixtures import org

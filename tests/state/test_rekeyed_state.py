@@ -18,11 +18,12 @@ from cluster.state.break_in.site_secrets import PUBLIC_OPTIONS
 from cluster.state.clients.commands import StepAuthority
 from cluster.state.clients.records import CONNECTORS, ISSUING_KEY, Connector, IssuingKey, Step
 from cluster.state.core.fates import Fate, Kind, Restore, Unlisted
+from cluster.state.core.parts import content_of
 from cluster.state.core.results import Code
 from cluster.state.core.store import REQUEST_KEY, SINGLE, TABLES
 from cluster.state.invariants import find_violations
 from cluster.state.rekeyed_state import NewKeys, list_signing_key_names, rekey
-from cluster.state.site import contents, saml_keys
+from cluster.state.site import saml_keys
 from cluster.state.site.commands import AcknowledgeProblem, ChangeSamlKey, RecordKit
 from cluster.state.site.records import GENERATED, KEPT_SECRETS, NEEDS, SECRETS, Kit
 from cluster.state.tokens.records import TOKENS
@@ -84,7 +85,7 @@ def with_operator(after, before):
 
 
 def value_of(site, name):
-    return contents.content_of(site.state, site.state.read(SECRETS, name.encode()).parts)
+    return content_of(site.state, site.state.read(SECRETS, name.encode()).parts)
 
 
 @pytest.fixture

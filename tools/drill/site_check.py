@@ -6,9 +6,9 @@ from pathlib import PurePath
 
 from agent.plans import plans_of
 from cluster.state.core.context import Reads
+from cluster.state.core.parts import content_of
 from cluster.state.core.results import Refused
 from cluster.state.site import revisions
-from cluster.state.site.contents import content_of
 from cluster.state.site.records import NEEDS, REVISIONS, SECRETS, Parts
 from frontends.site import services
 from frontends.site.machine_options import MachineOptions

@@ -13,12 +13,12 @@ from cluster.services.rules.current_file import with_names
 from cluster.services.rules.policies import site_file
 from cluster.services.site import permitted_groups
 from cluster.state.apply import State
+from cluster.state.core.parts import content_of
 from cluster.state.core.sourced_groups import SourcedGroup
 from cluster.state.core.store import SINGLE
 from cluster.state.rules import bindings, known_groups, permitted, revisions
 from cluster.state.rules.records import ACCESS_CHANGED, ACTIVE, RULE_LISTS, WAITING, Bindings
 from cluster.state.site import writing
-from cluster.state.site.contents import content_of
 from cluster.state.site.permitted_option import Groups
 from cluster.state.site.revisions import head_of
 from cluster.state.users.named_users import current_names

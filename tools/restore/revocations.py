@@ -16,11 +16,11 @@ from cluster.state.api_keys.records import API_KEYS
 from cluster.state.apply import State
 from cluster.state.clients.records import ROLES
 from cluster.state.core.names import client_name
+from cluster.state.core.parts import content_of
 from cluster.state.core.records import Role as StaffRole
 from cluster.state.core.store import SINGLE
 from cluster.state.members.origins import origins_of
 from cluster.state.members.records import FAILOVER
-from cluster.state.site.contents import content_of
 from cluster.state.site.records import HEAD, MACHINES, REVISIONS, SECRETS, Revision
 from cluster.state.site.revisions import head_of
 from cluster.state.staff.records import STAFF

@@ -5,8 +5,8 @@ from typing import Any
 
 from cluster.services.site.file_facts import tables_in
 from cluster.state.apply import State
+from cluster.state.core.parts import content_of
 from cluster.state.members.records import BACKUP_FOLDERS
-from cluster.state.site.contents import content_of
 from cluster.state.site.records import REVISIONS
 from tools.restore.addresses import site_file_of
 

@@ -20,12 +20,12 @@ from cluster.state.break_in import replacing, reviews
 from cluster.state.break_in.commands import Also, ChangeBreakIn, Outcome, ReplaceExposed, Step
 from cluster.state.break_in.records import REVIEWED_AS_A_WHOLE, open_break_in
 from cluster.state.core.fates import Kind
+from cluster.state.core.parts import content_of
 from cluster.state.core.results import Result
 from cluster.state.core.sourced_groups import SourcedGroup
 from cluster.state.rules import known_groups
 from cluster.state.rules.known_groups import Membership
 from cluster.state.site import revisions
-from cluster.state.site.contents import content_of
 from cluster.state.site.records import NEEDS, REVISIONS
 from cluster.state.tokens.commands import DeleteToken
 from watchword.v1 import break_in_pb2 as messages

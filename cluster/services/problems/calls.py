@@ -19,10 +19,10 @@ from cluster.services.problems.listing import Listing, all_problems
 from cluster.services.site.file_facts import WebFacts, display_names_in, web_facts_in
 from cluster.services.site.site import Context
 from cluster.state.clients.reads import issuing_key
+from cluster.state.core.parts import content_of
 from cluster.state.site import revisions
 from cluster.state.site.acknowledgments import DAYS_MAX, ID_BYTES_MAX
 from cluster.state.site.commands import AcknowledgeProblem
-from cluster.state.site.contents import content_of
 from cluster.state.site.records import NEEDS, PROBLEM_BYTES_MAX, REVISIONS, Parts
 from watchword.machines import is_silent
 from watchword.problems import MACHINE_PROBLEMS_MAX, UNKNOWN, notice, of_node, warning

@@ -4,12 +4,12 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from cluster.state.apply import State
+from cluster.state.core.parts import content_of
 from cluster.state.core.rule_index import RuleIndex
 from cluster.state.rules import known_groups, permitted, revisions
 from cluster.state.rules.known_groups import KnownGroups
 from cluster.state.rules.records import RULE_LISTS, WAITING
 from cluster.state.site import revisions as site_revisions
-from cluster.state.site.contents import content_of
 from cluster.state.site.permitted_option import Groups
 from cluster.state.site.programs import applications_by_service
 from cluster.state.site.records import REVISIONS

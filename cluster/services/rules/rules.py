@@ -23,6 +23,7 @@ from cluster.services.sign_in.hashing import HashPool
 from cluster.services.site.file_facts import applications_with_portal
 from cluster.state.apply import State
 from cluster.state.core.names import fold_name
+from cluster.state.core.parts import content_of
 from cluster.state.core.records import AccessContext
 from cluster.state.core.results import Refused
 from cluster.state.core.rule_index import RuleIndex
@@ -43,7 +44,7 @@ from cluster.state.rules.records import (
 )
 from cluster.state.rules.unknown_applications import UnknownApplication
 from cluster.state.sign_in.attempts import refused_methods
-from cluster.state.site.contents import content_of, split
+from cluster.state.site.contents import split
 from cluster.state.site.records import CONTENT_BYTES_MAX, PART_BYTES_MAX, Parts
 from cluster.state.users import blocks, named_users, resolver
 from cluster.state.users.fields import FOREIGN

@@ -24,6 +24,7 @@ from cluster.state.apply import State
 from cluster.state.clients import reads as client_reads
 from cluster.state.clients.certificates import serial_of
 from cluster.state.core.names import MACHINE, client_name, client_prefix
+from cluster.state.core.parts import content_of
 from cluster.state.core.results import Refused
 from cluster.state.members.records import MEMBERS
 from cluster.state.site import console_origin, machines, revisions
@@ -35,7 +36,6 @@ from cluster.state.site.commands import (
     ReportMachine,
     StoreCertificate,
 )
-from cluster.state.site.contents import content_of
 from cluster.state.site.declarations import SERVICES
 from cluster.state.site.records import (
     FLOATING_ADDRESSES_MAX,

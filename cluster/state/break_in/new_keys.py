@@ -22,13 +22,14 @@ from cluster.state.core.command_registry import handles
 from cluster.state.core.commands import Command
 from cluster.state.core.context import Context, Reads, command_version_of
 from cluster.state.core.fates import Fate
+from cluster.state.core.parts import content_of
 from cluster.state.core.results import RESULT_OK, Code, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.members import key_rotation
 from cluster.state.members.commands import FinishKeyExchange, Join
 from cluster.state.members.membership import own_member
 from cluster.state.sign_in.records import BYPASSES
-from cluster.state.site import contents, revisions
+from cluster.state.site import revisions
 from cluster.state.site.records import KIT, REVISIONS
 from cluster.state.users.own_access import access_of, write_access
 
@@ -75,7 +76,7 @@ def finish_new_keys(transaction: Transaction, command: FinishNewKeys, context: C
     if [number for number, _ in command.files] != [*map(int.from_bytes, transaction.keys(REVISIONS))]:
         raise Refused(Code.FAILED_PRECONDITION, "site_changed")
     for _, parts in command.files:
-        contents.content_of(transaction, parts)
+        content_of(transaction, parts)
     needs_kit = break_in.needs_kit or transaction.read_packed(KIT, SINGLE) is not None
     cleaning.clean_site(transaction, {revisions.key_of(number): parts for number, parts in command.files})
     revisions.note_change(transaction, context)

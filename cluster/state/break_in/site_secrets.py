@@ -11,8 +11,9 @@ from typing import Final, Literal
 from cluster.state.app.records import STORE_APP_KEY
 from cluster.state.break_in.records import EXPOSED_VALUES, BreakIn, is_old
 from cluster.state.core.context import Reads
+from cluster.state.core.parts import content_of
 from cluster.state.core.store import SINGLE, Transaction
-from cluster.state.site import contents, saml_keys
+from cluster.state.site import saml_keys
 from cluster.state.site.records import GENERATED, KEPT_SECRETS, NEEDS, SAML_KEY, SECRETS, Secret
 
 SecretKind = Literal["application", "password", "file", "unused"]
@@ -40,8 +41,8 @@ def _digest(value: bytes) -> bytes:
 def _values(reads: Reads, name: str, secret: Secret) -> list[bytes]:
     """The values that are in force. A SAML application has a prepared key instead of a previous one."""
     if name.startswith(SAML_KEY):
-        return saml_keys.files_in(contents.content_of(reads, secret.parts))
-    return [contents.content_of(reads, parts) for parts in (secret.parts, secret.previous) if parts]
+        return saml_keys.files_in(content_of(reads, secret.parts))
+    return [content_of(reads, parts) for parts in (secret.parts, secret.previous) if parts]
 
 
 def note_exposed(reads: Reads, transaction: Transaction) -> None:

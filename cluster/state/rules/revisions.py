@@ -17,6 +17,7 @@ from cluster.state.core import features
 from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads, command_version_of
 from cluster.state.core.names import is_user_id
+from cluster.state.core.parts import content_of
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.rule_index import NO_RULES, RuleIndex
@@ -80,7 +81,7 @@ def index_of(reads: Reads, stored: RuleList | None) -> RuleIndex:
     if stored is None:
         return NO_RULES
     try:
-        rules = _rules.decode(contents.content_of(reads, stored.rules))
+        rules = _rules.decode(content_of(reads, stored.rules))
     except (msgspec.DecodeError, UnicodeDecodeError):
         raise Refused(Code.INVALID_ARGUMENT, "rules") from None
     if not are_valid(rules, command_version_of(reads)):
@@ -137,7 +138,7 @@ def groups_in(rules: Sequence[Rule]) -> set[str]:
 def stored_groups(reads: Reads, keys: Iterable[bytes]) -> set[str]:
     """The groups that the lists under these keys name, as they are written."""
     lists = (reads.read(RULE_LISTS, key) for key in keys)
-    packed_lists = (contents.content_of(reads, each.rules) for each in lists if each and each.rules)
+    packed_lists = (content_of(reads, each.rules) for each in lists if each and each.rules)
     return set[str]().union(*map(_groups_of_packed, packed_lists))
 
 
@@ -175,7 +176,7 @@ def replace_rules(
     """
     if command.replaces != latest(transaction).revision:
         raise Refused(Code.FAILED_PRECONDITION, "rules_changed")
-    contents.content_of(transaction, command.file)
+    content_of(transaction, command.file)
     stored = RuleList(command.replaces + 1, command.file, command.rules, context.now_ms, context.client_short)
     stored = stored if together is None else replace(stored, together=tuple(together))
     index = index_of(transaction, stored)
@@ -184,7 +185,7 @@ def replace_rules(
         raise Refused(Code.FAILED_PRECONDITION, "rules_shut_out")
     events = [context.change_event("rules_waiting" if waits else "rules_changed", str(stored.revision))]
     if context.command_version >= features.EXTENDED_RULES:
-        before = _rules.decode(contents.content_of(transaction, latest(transaction).rules)) if command.replaces else ()
+        before = _rules.decode(content_of(transaction, latest(transaction).rules)) if command.replaces else ()
         events += differences.events_of(before, index.rules, stored.revision, context)
     kept.on_rules_change(transaction, latest(transaction), context)
     transaction.delete(RULE_LISTS, WAITING)

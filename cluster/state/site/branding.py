@@ -11,6 +11,7 @@ from msgspec.structs import asdict, replace
 
 from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context
+from cluster.state.core.parts import content_of
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
 from cluster.state.settings.changes import set_settings
@@ -92,7 +93,7 @@ def _replace_logo(transaction: Transaction, parts: Parts, context: Context) -> s
     # The part of a secret would become public.
     if any(transaction.read_packed(UPLOADS, each) is None for each in parts):
         raise Refused(Code.FAILED_PRECONDITION, "part_missing")
-    image = contents.content_of(transaction, parts)
+    image = content_of(transaction, parts)
     if len(image) > LOGO_BYTES_MAX or not image.startswith(_RASTER_IMAGES):
         raise Refused(Code.INVALID_ARGUMENT, "logo")
     applications.store_secret(transaction, LOGO, image, LOGO_USES, context)

@@ -14,7 +14,6 @@ from cluster.state.site.records import (
     PART_BYTES_MAX,
     PARTS,
     PARTS_MAX,
-    PARTS_OF_CONTENT_MAX,
     REVISIONS,
     SECRETS,
     STORED_BYTES_MAX,
@@ -59,19 +58,6 @@ def _is_overfull(reads: Reads) -> bool:
         len(digests) > PARTS_MAX
         or sum(len(reads.read_packed(PARTS, each) or b"") for each in digests) > STORED_BYTES_MAX
     )
-
-
-def content_of(reads: Reads, parts: Parts) -> bytes:
-    """Join the parts. INVALID_ARGUMENT: `parts`, they are too large. FAILED_PRECONDITION: `part_missing`."""
-    if len(parts) > PARTS_OF_CONTENT_MAX:
-        raise Refused(Code.INVALID_ARGUMENT, "parts")
-    found = [reads.read(PARTS, each) for each in parts]
-    if None in found:
-        raise Refused(Code.FAILED_PRECONDITION, "part_missing")
-    content = b"".join(each for each in found if each)
-    if len(content) > CONTENT_BYTES_MAX:
-        raise Refused(Code.INVALID_ARGUMENT, "parts")
-    return content
 
 
 def parts_in_use(reads: Reads) -> set[bytes]:

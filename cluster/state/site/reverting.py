@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context
+from cluster.state.core.parts import content_of
 from cluster.state.core.results import RESULT_OK, Code, Event, Refused, Result
 from cluster.state.core.store import Transaction
 from cluster.state.rules import bindings, known_groups, permitted
@@ -24,9 +25,7 @@ from cluster.state.users import named_users
 def revert_site(transaction: Transaction, command: RevertSite, context: Context) -> Result:
     """Returns the new revision. It has the refusals of ActivateSite."""
     _, revision = kept.revision_of(transaction)
-    if revision is None or contents.content_of(transaction, revision.parts) != contents.content_of(
-        transaction, command.file
-    ):
+    if revision is None or content_of(transaction, revision.parts) != content_of(transaction, command.file):
         raise Refused(Code.FAILED_PRECONDITION, "site_changed")
     events = _restore_secrets(transaction, context)
     if rules := _kept_rules(transaction):

@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from cluster.state.core import features
 from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
+from cluster.state.core.parts import content_of
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Event, Refused, Result
 from cluster.state.core.store import SINGLE, Transaction
@@ -110,8 +111,8 @@ def activate_site(transaction: Transaction, command: ActivateSite, context: Cont
     revision = head_of(transaction).revision + 1
     if command.replaces != revision - 1:
         raise Refused(Code.FAILED_PRECONDITION, "site_changed")
-    contents.content_of(transaction, command.file)
-    wanted = _decode_needs(contents.content_of(transaction, command.needs), context)
+    content_of(transaction, command.file)
+    wanted = _decode_needs(content_of(transaction, command.needs), context)
     was_shared = console_origin.is_shared(transaction)
     _write_needs(transaction, wanted, context)
     facts = _facts_in(context)
@@ -257,7 +258,7 @@ def set_secret(transaction: Transaction, command: SetSecret, context: Context) -
     """
     if not SECRET_NAME.fullmatch(command.name):
         raise Refused(Code.INVALID_ARGUMENT, "name")
-    if not contents.content_of(transaction, command.value):
+    if not content_of(transaction, command.value):
         raise Refused(Code.INVALID_ARGUMENT, "parts")
     key = command.name.encode()
     before = transaction.read(SECRETS, key) or Secret((), 0, 0, "")

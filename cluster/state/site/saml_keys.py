@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
+from cluster.state.core.parts import content_of
 from cluster.state.core.results import RESULT_OK, Code, Refused, Result
 from cluster.state.core.store import Transaction
 from cluster.state.site import contents, kept, revisions
@@ -28,7 +29,7 @@ def applications(reads: Reads) -> tuple[str, ...]:
 def value_of(reads: Reads, application: str) -> bytes:
     """The application's key files. It is empty if there is no such application."""
     secret = reads.read(SECRETS, saml_key_of(application).encode())
-    return contents.content_of(reads, secret.parts) if secret else b""
+    return content_of(reads, secret.parts) if secret else b""
 
 
 def files_in(value: bytes) -> list[bytes]:

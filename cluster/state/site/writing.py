@@ -7,8 +7,9 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.state.core.context import Reads
+from cluster.state.core.parts import content_of
 from cluster.state.core.results import Code, Refused
-from cluster.state.site import contents, revisions
+from cluster.state.site import revisions
 from cluster.state.site.peers import URI_PERIODS_MAX
 from cluster.state.site.permitted_option import OPTION
 from cluster.state.site.records import REVISIONS, ApplicationIndex, Editable, Options
@@ -22,7 +23,7 @@ def present_file(reads: Reads, replaces: int) -> bytes:
     present = reads.read(REVISIONS, revisions.key_of(replaces))
     if present is None or replaces != revisions.head_of(reads).revision:
         raise Refused(Code.FAILED_PRECONDITION, "site_changed")
-    return contents.content_of(reads, present.parts)
+    return content_of(reads, present.parts)
 
 
 def table_of(header: str, options: Options, checked: Collection[str] = ()) -> bytes:

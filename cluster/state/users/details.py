@@ -23,7 +23,6 @@ from cluster.state.mail import outbox
 from cluster.state.mail.records import UNWELCOMED, MailKind
 from cluster.state.sign_in import pins, working_factors
 from cluster.state.sign_in.records import PINS
-from cluster.state.staff import protection as staff_protection
 from cluster.state.tokens import account_links
 from cluster.state.users import (
     delayed_phones,
@@ -180,7 +179,7 @@ def _values_of(command: PutUser, key: bytes, command_version: int) -> dict[str, 
 def _add_user(transaction: Transaction, command: PutUser, context: Context, values: dict[str, Any]) -> Result:
     key = command.user_id.encode()
     if context.command_version >= features.STAFF_PROTECTION and context.person is not None:
-        staff_protection.select_permitted_values(transaction, command, values, NOBODY, context)
+        protected_users.select_permitted_values(transaction, command, values, NOBODY, context)
     resolver.check_new_name(transaction, command.user_id, context, command.source_id if command.lease else "")
     enabled = values.pop(ENABLED, True)
     details = replace(NOBODY, **values, source=command.lease, source_id=command.source_id)
@@ -255,7 +254,7 @@ def _rename_user(
     result = _change_user(transaction, command, context, values, former, before)
     renamed = [context.event("user_renamed", name) for name in (command.former_user_id, command.user_id)]
     if context.command_version >= features.STAFF_PROTECTION:
-        renamed += staff_protection.note_renamed(transaction, command.former_user_id, command.user_id, context)
+        renamed += protected_users.note_renamed(transaction, command.former_user_id, command.user_id, context)
     return replace(result, events=(*renamed, *result.events))
 
 
@@ -280,7 +279,7 @@ def _change_user(
     values = _effective_values(transaction, values, command, user, before)
     events: list[Event] = []
     if context.command_version >= features.STAFF_PROTECTION and not own:
-        values, waits = staff_protection.select_permitted_values(transaction, command, values, before, context)
+        values, waits = protected_users.select_permitted_values(transaction, command, values, before, context)
         events.extend(waits)
     if not command.lease and before.source:
         decided = [name for name, value in values.items() if value != _value(user, before, name)]

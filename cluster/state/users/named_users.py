@@ -11,10 +11,10 @@ import msgspec
 
 from cluster.state.core import features
 from cluster.state.core.context import Reads, command_version_of
+from cluster.state.core.parts import content_of
 from cluster.state.core.rule_index import RuleIndex, UserFacts
 from cluster.state.core.store import Transaction
 from cluster.state.rules.records import DELETED, RULE_ENTRIES, RULE_LISTS, Entries
-from cluster.state.site.contents import content_of
 from cluster.state.users.records import FORMER_TIES, NamedIn
 
 _REVISION_BYTES: Final = 8

@@ -3,13 +3,13 @@
 import msgspec
 
 from cluster.services.site.file_facts import facts_of
+from cluster.state.core.parts import content_of
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code
 from cluster.state.core.store import SINGLE
 from cluster.state.invariants import find_violations
 from cluster.state.site import applications, revisions
 from cluster.state.site.commands import ChangeApplication, ChangeDetailedApplication
-from cluster.state.site.contents import content_of
 from cluster.state.site.records import APPLICATION_GROUPS, NEEDS, SECRETS, Application, saml_key_of
 from frontends.site import editable, services
 from tests.support.state.accounts import Accounts, person

@@ -4,8 +4,9 @@ import json
 from collections.abc import Mapping, Sequence
 from hashlib import sha256
 
+from cluster.state.core.parts import content_of
 from cluster.state.core.results import Code, Result
-from cluster.state.site import contents, revisions
+from cluster.state.site import revisions
 from cluster.state.site.commands import ActivateSite, AddMachine, PutPart, SetSecret
 from cluster.state.site.records import PART_BYTES_MAX, REVISIONS, SECRETS, SERVICE_ROLES, Parts
 from tests.support.state.fixtures import CLUSTER_ID, Driver
@@ -45,7 +46,7 @@ class Site(Driver):
 
     def files(self) -> Mapping[int, bytes]:
         kept = {key: each for key in self.state.keys(REVISIONS) if (each := self.state.read(REVISIONS, key))}
-        return {int.from_bytes(key): contents.content_of(self.state, each.parts) for key, each in kept.items()}
+        return {int.from_bytes(key): content_of(self.state, each.parts) for key, each in kept.items()}
 
     def stores(self, data: bytes) -> bool:
         return any(data in packed for _, _, packed in self.state.records())

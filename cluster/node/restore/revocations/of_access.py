@@ -14,6 +14,7 @@ from cluster.services.site import permitted_groups
 from cluster.state.apply import State
 from cluster.state.clients.records import LEASES
 from cluster.state.core.context import Context, Reads
+from cluster.state.core.parts import content_of
 from cluster.state.core.results import Code, Refused
 from cluster.state.core.sourced_groups import SourcedGroup
 from cluster.state.core.store import SINGLE, Transaction
@@ -63,7 +64,7 @@ def compare_rules(matcher: UserMatcher, later: Reads) -> Iterator[Revocation]:
         name = present_names.get(entry, entry)
         match = matcher.match(later, name)
         holders[entry] = match.name if match else name
-    texts = (contents.content_of(later, other.file), contents.content_of(later, other.rules))
+    texts = (content_of(later, other.file), content_of(later, other.rules))
     yield Revocation(
         Target(Kind.RULES_CHANGED, "rules"),
         partial(_write_rules, other, *texts, holders),

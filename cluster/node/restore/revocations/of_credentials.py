@@ -16,6 +16,7 @@ from cluster.state.clients.certificates import client_identity
 from cluster.state.clients.records import CLIENT_GENERATIONS_MAX, CLIENTS_MAX, ROLES, IssuedCertificate, Roles
 from cluster.state.core.context import Context, Reads
 from cluster.state.core.names import client_name
+from cluster.state.core.parts import content_of
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Refused
 from cluster.state.core.store import SINGLE, Transaction
@@ -133,7 +134,7 @@ def compare_secret(restored: State, later: Reads, key: bytes) -> Iterator[Revoca
     name = key.decode()
     if own is None or other is None or other.parts == own.parts or other.set_ms < own.set_ms or name in _ISSUED_SECRETS:
         return
-    values = (contents.content_of(later, other.parts), contents.content_of(later, other.previous))
+    values = (content_of(later, other.parts), content_of(later, other.previous))
     yield Revocation(
         Target(Kind.SECRET_CHANGED, name),
         partial(_write_secret, key, other, *values),
