@@ -18,7 +18,7 @@ from bench.population import IdleUsers
 from bench.rounds import Load, Round, one_round
 from bench.sign_ins import USERS
 from bench.stream import profile_of, streaming
-from watchword.internal_client import InternalClient
+from watchword.client import Client
 
 CALLERS = 192
 CALLS = 3_000
@@ -49,7 +49,7 @@ async def running(source: Path, cluster: ClusterUnderTest, first_user: int) -> A
 async def _serve_rounds(cluster: ClusterUnderTest, pids: list[int], first_user: int) -> None:
     async with AsyncExitStack() as stack:
         profiles = [profile_of(cluster, name) for name in cluster.endpoints]
-        clients = [await stack.enter_async_context(InternalClient(profile, timeout_s=30.0)) for profile in profiles]
+        clients = [await stack.enter_async_context(Client(profile, timeout_s=30.0)) for profile in profiles]
         sign_in = streaming(IdleUsers(USERS, first_user), clients)
         while await asyncio.to_thread(sys.stdin.readline):
             print(json.dumps(await one_round(sign_in, CALLERS, CALLS, pids)), flush=True)

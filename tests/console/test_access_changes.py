@@ -18,7 +18,7 @@ from tests.support.portal.visitor import title
 from tests.support.rules.directory import Connector
 from tests.support.rules.organization import WRONG
 from watchword import errors
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 from watchword.v1 import administration_pb2 as administration
 from watchword.v1 import console_pb2 as console
 from watchword.v1 import people_pb2 as people
@@ -39,7 +39,7 @@ action = "skip"
 """
 
 
-async def by_code(desk: Desk, name: str, role: Any = administration.ROLE_OPERATOR, *scope: str) -> Client:
+async def by_code(desk: Desk, name: str, role: Any = administration.ROLE_OPERATOR, *scope: str) -> InternalClient:
     """A session that a code has opened. The desk's browser gets another one."""
     await desk.operator.set_settings(Settings(console_code_alone=True))
     await desk.operator.set_user_role(name, role, scope=scope)
@@ -50,13 +50,13 @@ async def by_code(desk: Desk, name: str, role: Any = administration.ROLE_OPERATO
 
 
 @pytest.fixture
-async def phished(desk: Desk) -> Client:
+async def phished(desk: Desk) -> InternalClient:
     """Olga's session without a passkey."""
     await desk.operator.add_token("olga", administration.TOKEN_TYPE_TOTP, secret=desk.cluster._secret("olga"))
     return await by_code(desk, "olga")
 
 
-async def with_passkey(desk: Desk) -> Client:
+async def with_passkey(desk: Desk) -> InternalClient:
     client = desk.cluster.role("console")
     opened = await client.sign_in_staff(passkey=await desk.cluster.signed(desk.passkey, "console"))
     return client.with_session(opened.session)
@@ -70,11 +70,11 @@ async def reason_of(call: Awaitable[Any]) -> str:
     return answer[0].reason if isinstance(answer, list) and answer[0] else "ok"
 
 
-def put(client: Client, name: str, **person: Any) -> Awaitable[Any]:
+def put(client: InternalClient, name: str, **person: Any) -> Awaitable[Any]:
     return client.put_people([people.PersonChange(user_id=name, person=people.Person(**person))])
 
 
-async def test_a_code_changes_nothing_that_grants_access(desk: Desk, phished: Client) -> None:
+async def test_a_code_changes_nothing_that_grants_access(desk: Desk, phished: InternalClient) -> None:
     await desk.cluster.apply(RULES)
     await (await Connector.of(desk.cluster)).store_groups({"lobby": ["kiosks"]}, ["kiosks"])
     await desk.cluster.apply(
@@ -102,7 +102,7 @@ async def test_a_code_changes_nothing_that_grants_access(desk: Desk, phished: Cl
     assert await reason_of(put(confirmed, "anna", group="x")) == "PASSKEY_NEEDED", "an old passkey was enough"
 
 
-async def test_everyday_work_needs_no_passkey(desk: Desk, phished: Client) -> None:
+async def test_everyday_work_needs_no_passkey(desk: Desk, phished: InternalClient) -> None:
     await desk.cluster.apply(RULES)
     failures = (await phished.get_settings()).lockout_failures
     for call in (

@@ -42,8 +42,8 @@ from tests.support.node.archive_stage import IDENTITY, KEYS, PATH, Worker
 from tests.support.services.direct_node import MEMBER_ID, DirectNode
 from tests.support.state.fixtures import OPERATOR, START_MS
 from tests.support.state.site import PREFIX, Site, needs_of
-from watchword.client import Client
 from watchword.incarnation import IncarnationMemory
+from watchword.internal_client import InternalClient
 from watchword.v1 import site_pb2
 from watchword.v1.events_pb2 import AuditEvent, ReadEventsResponse
 from watchword.version import __version__
@@ -133,7 +133,7 @@ class Node(DirectNode):
         return status
 
 
-class DirectClient(Client):
+class DirectClient(InternalClient):
     """Calls the services without a network."""
 
     _incarnations = IncarnationMemory(None)

@@ -15,8 +15,8 @@ import time
 
 import pyotp
 
+from watchword.client import Client
 from watchword.errors import WatchwordError
-from watchword.internal_client import InternalClient
 from watchword.profile import load_profile
 from watchword.v1.administration_pb2 import TOKEN_TYPE_TOTP
 
@@ -33,7 +33,7 @@ async def enroll():
             await client.add_user(user := f"user{number}")
             await client.add_token(user, TOKEN_TYPE_TOTP, secret=secret_of(user))
 
-    async with InternalClient(load_profile(os.environ["WATCHWORD_PROFILE"])) as client:
+    async with Client(load_profile(os.environ["WATCHWORD_PROFILE"])) as client:
         await asyncio.gather(*map(add, range(20)))
 
 
@@ -56,7 +56,7 @@ async def load():
     while True:
         version = secret_version()
         turn = int(time.time() * RATE)
-        async with InternalClient(load_profile(PROFILE)) as client, asyncio.TaskGroup() as group:
+        async with Client(load_profile(PROFILE)) as client, asyncio.TaskGroup() as group:
             while turn % RATE or secret_version() == version:
                 turn += 1
                 await asyncio.sleep(turn / RATE - time.time())
