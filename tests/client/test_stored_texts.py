@@ -1,5 +1,7 @@
 """Site files and rules that 0.3.0 has stored as they were pasted keep their meaning."""
 
+from codecs import BOM_UTF8
+
 from watchword.stored_texts import stored_text_of, stored_toml_of
 
 
@@ -13,7 +15,8 @@ def test_a_name_is_what_it_looks_like() -> None:
 
 
 def test_what_is_around_the_options_does_not_count() -> None:
-    assert stored_toml_of("# für uns\r\na = 1\r\n\x1a".encode("cp1252")) == {"a": 1}
+    for mark in (b"", BOM_UTF8):
+        assert stored_toml_of(mark + "# für uns\r\na = 1\r\n\x1a".encode("cp1252")) == {"a": 1}
     for text in ("a\nありがとうございました", "anna\n田中次子", "a = 1\n\n"):
         assert stored_text_of(text.encode("utf-16")) == stored_text_of(b"\xfe\xff" + text.encode("utf-16-be")) == text
 

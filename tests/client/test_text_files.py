@@ -126,6 +126,8 @@ def test_certificates_as_windows_saves_them(tmp_path: Path) -> None:
         *(pem.decode().replace("-----", "—–").replace(" ", "\u00a0").encode(each) for each in ("utf-8", "utf-16")),
         b"subject=CN = BACK-END ISSUING CA-1\n" + pem + b"#----END OF FILE----",
         pem.decode().replace("-----", "——").encode("cp1252"),
+        b"\xef\xbb\xbf" + pem + "# für alle\n".encode("cp1252"),
+        pem + b"\0",
     ]
     for data in saved:
         path.write_bytes(data)

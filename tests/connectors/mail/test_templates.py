@@ -125,6 +125,13 @@ def test_a_pin_may_be_written_in_groups(tmp_path: Path) -> None:
     Templates.load(tmp_path, "en", KNOWN)
 
 
+@pytest.mark.parametrize(("encoding", "problem"), [("cp932", "not valid UTF-8"), ("iso-2022-jp", "ISO-2022-JP")])
+def test_a_template_in_another_encoding_is_refused(tmp_path: Path, encoding: str, problem: str) -> None:
+    write(tmp_path, "ja/new-user.txt", "").write_bytes("Subject: ようこそ\n\n{{ pin }}".encode(encoding))
+    with pytest.raises(ConfigurationError, match=problem):
+        Templates.load(tmp_path, "en", KNOWN)
+
+
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
 def test_templates_as_windows_saves_them(tmp_path: Path, encoding: str) -> None:
     for name, text in {
