@@ -22,7 +22,7 @@ from tests.support.site.documents import (
     refusal,
     text_options,
 )
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 
 # Options without a pattern that no program uses as a path or a command. Read the loader before you add one.
 PLAIN_TEXTS = (
@@ -108,7 +108,7 @@ def test_every_program_loads_its_files(tmp_path):
     assert configurations["push"].access.proxy == "http://proxy.example:3128"
     assert configurations["mail"].enrolment_url == "https://mfa.example.org/enrol"
     for name, expected in (("web", services.PAGES), ("app", ("app",))):
-        site = site_of(configurations[name], Mock(Client), structlog.get_logger())
+        site = site_of(configurations[name], Mock(InternalClient), structlog.get_logger())
         assert {each.name for each in services_of(configurations[name], site)} == set(expected)
 
 
