@@ -348,13 +348,17 @@ async def list_(
                 page = answer.next_page_token
             if not page or (len(found) >= limit and not all_):
                 break
+    _print_page(session, found, page)
+    return ExitCode.OK
+
+
+def _print_page(session: Session, found: Sequence["administration.User"], next_page: str) -> None:
     if session.output.as_json:
-        session.output.answer({"users": [user_document(user) for user in found], "next_page": page or None})
+        session.output.answer({"users": [user_document(user) for user in found], "next_page": next_page or None})
     else:
         _print_table(session, found)
-        if page:
-            session.output.note(f"there are more users: --page {page}, or --all")
-    return ExitCode.OK
+        if next_page:
+            session.output.note(f"there are more users: --page {next_page}, or --all")
 
 
 def _print_table(session: Session, found: Sequence["administration.User"]) -> None:
