@@ -12,7 +12,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, pkcs7
 
 from tests.support.services.certificates import Authority
 from watchword.pem_files import pem_file, pem_of
-from watchword.text_files import UnusableFile, plain, read_limited, read_private, secret_of, text_of
+from watchword.text_files import UnusableFile, decode_pieces, plain, read_limited, read_private, secret_of, text_of
 from watchword.toml_files import option_problem, toml_of
 
 TEXT = 'name = "Grüße"\nnumber = 1\n'
@@ -64,6 +64,12 @@ def test_an_error_names_the_cause_and_advice_that_works(data: bytes, problem: st
         toml_of(data)
     assert problem in str(raised.value)
     assert advice in raised.value.advice
+
+
+@pytest.mark.parametrize("wrong", [b"\xfc", b"\0"])
+def test_a_line_end_between_two_pieces_counts_once(wrong: bytes) -> None:
+    with pytest.raises(UnusableFile, match="line 3 "):
+        list(decode_pieces([b"one\r", b"\ntwo\r", b"\n" + wrong]))
 
 
 @pytest.mark.parametrize("value", ["a@b.org <a@b.org>", "MÃ¼ller", "Code\u00a0:"])
