@@ -16,7 +16,6 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
-from cluster.state.rules.records import OWN_APPLICATIONS
 from cluster.state.site.declarations import DISCONNECTING, first_factor_of
 from cluster.state.site.peers import has_plain_peers, is_plain_url, wrong_details
 from cluster.state.site.records import (
@@ -25,6 +24,7 @@ from cluster.state.site.records import (
     KINDS_WITH_FIXED_PEERS,
     KINDS_WITH_SECRET,
     KINDS_WITHOUT_REMOVAL,
+    OWN_PAGES,
     SECRET_NAME,
     TURN,
     WEB_KINDS,
@@ -594,7 +594,7 @@ def objections_to(entered: Entered, tables: Tables) -> dict[str, str]:
     others = tables.get("applications", {})
     if not SECRET_NAME.fullmatch(name) or name.startswith(GENERATED):
         found["id"] = WRONG_NAME
-    elif entered.is_new and (name in others or name in OWN_APPLICATIONS):
+    elif entered.is_new and (name in others or name in OWN_PAGES):
         found["display_name" if name == id_for(entered.display_name) else "id"] = NAME_TAKEN
     if entered.single_sign_on and not application.checks_passwords:
         found["site_error"] = NEEDS_PASSWORD

@@ -45,6 +45,7 @@ from cluster.state.site.records import (
     LOGO,
     METHOD_LINE,
     NEEDS,
+    OWN_PAGES,
     SECRET_NAME,
     SECRETS,
     SECRETS_MAX,
@@ -62,7 +63,6 @@ from cluster.state.site.records import (
 from cluster.state.users import resolver
 
 FILE_BYTES_MAX: Final = CONTENT_BYTES_MAX // 4  # a program's options are longer than its tables, and have that limit
-_OWN_PAGES: Final = frozenset({"portal", "console", "helpdesk"})  # rules and events use these names
 _values: Final = msgspec.msgpack.Decoder(dict[str, bytes])
 
 
@@ -238,7 +238,7 @@ def _check_console(command: ChangeApplication, index: ApplicationIndex, context:
 def _names(index: ApplicationIndex, own: str) -> set[str]:
     """The names under which other applications appear in rules, prompts and the audit trail."""
     shown = (fold_name(each.display_name) for name, each in index.extended.details.items() if name != own)
-    return {*_OWN_PAGES, *index.names, *index.editable} - {own} | {*filter(None, shown)}
+    return {*OWN_PAGES, *index.names, *index.editable} - {own} | {*filter(None, shown)}
 
 
 def _with_details(
@@ -264,7 +264,7 @@ def _check_name(reads: Reads, name: str, secret: str, index: ApplicationIndex, c
         raise Refused(Code.INVALID_ARGUMENT, "name")
     if sum(map(len, context.applications.values())) >= APPLICATIONS_MAX:
         raise Refused(Code.FAILED_PRECONDITION, "application_fixed")
-    if name in index.names or name in _OWN_PAGES:
+    if name in index.names or name in OWN_PAGES:
         raise Refused(Code.FAILED_PRECONDITION, "application_conflict")
     if name in index.uses or reads.read_packed(SECRETS, secret.encode()) is not None:
         raise Refused(Code.FAILED_PRECONDITION, "application_conflict")

@@ -39,6 +39,7 @@ SIGNING_KEYS: Final = {"entra": f"{GENERATED}entra-key", "oidc": f"{GENERATED}oi
 SAML_KEY: Final = f"{GENERATED}saml-key."  # begins the name of a SAML application's key
 LOGO: Final = "organization-logo"  # the secret with the logo that a console has uploaded
 LOGO_USES: Final = ("organization.logo",)
+OWN_PAGES: Final = frozenset({"portal", "console", "helpdesk"})  # rules and events use these names
 TURN: Final = "watchword/site"  # the lease that a machine holds while it restarts services
 MAINTENANCE: Final = "watchword/maintenance"  # the lease of the one machine that is drained
 RENEWAL: Final = "watchword/acme"  # the lease that a machine holds while it orders certificates for browsers
