@@ -69,15 +69,16 @@ MUTANTS = (
     ),
     _row("leave_a_rival_unanswered", ONE, (fence_rules.notice_of, ", *answered", ","), _NOT_FENCED, first=38),
     _row("fence_by_a_restore", ONLY, (_records, "if self._options.failover", "if True"), _BY_TRIAL),
-    _row(
+    Mutant(
         "fence_by_a_drill_of_a_failover",
         ONLY,
-        (
+        editing(
             restored_state._StateConverter._choose_conversions,
             "_list_tables(Restore.EMPTIED),",
             "{*_list_tables(Restore.EMPTIED)} - (set() if self._options.failover else {'failover'}),",
         ),
-        _BY_TRIAL,
+        Test("tests/node/test_pauses.py::test_a_drill_does_not_repeat_the_notice_of_an_earlier_failover"),
+        "a drill sends a notice",
     ),
     _row("fence_by_a_client", ONLY, (_may_announce, "return False", "return True"), "a client's"),
     _row(

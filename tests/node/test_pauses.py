@@ -176,6 +176,13 @@ def test_a_restore_fences_only_a_node_that_had_paused(site):
     assert decode_notice(passed_on.replace(b"restore ", b"failover ", 1)) is None
 
 
+def test_a_drill_does_not_repeat_the_notice_of_an_earlier_failover(site):
+    failover = begin(site.state, site.wall_ms, failover=True)
+    successor = Successor(3, "3c" * 16, "3c" * 16, Member("drill", "127.0.0.1:4", "127.0.0.1:3"), site.wall_ms)
+    drill, _ = reincarnate(failover, successor, Options())
+    assert notice_of(drill, site.wall_ms) is None, "a drill sends a notice"
+
+
 def test_a_failover_fences_a_later_restore_with_its_number_and_of_two_restores_only_one_stops(site):
     failover = begin(site.state, site.wall_ms, failover=True)
     restores = [begin(site.state, site.wall_ms + later_ms, sends_notice=True) for later_ms in (1, 2)]

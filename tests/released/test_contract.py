@@ -97,7 +97,7 @@ def test_the_calls_of_our_own_programs_are_internal_unless_the_http_api_offers_t
 def test_the_internal_client_adds_only_internal_calls() -> None:
     """So no method of a public call has left `Client` with them."""
     internal = internal_calls(ROOT) | {"watchword.v1.Rules.PutRulesPart"}  # with which the console sends a logo
-    for name in set(dir(InternalClient)) - set(dir(Client)):
+    for name in set(dir(InternalClient)) - set(dir(Client)) - {"__slotnames__"}:  # which copying a client adds
         used = re.findall(r"stubs\.(\w+)\.([A-Z]\w+)", inspect.getsource(getattr(InternalClient, name)))
         assert {f"watchword.v1.{service.title().replace('_', '')}.{call}" for service, call in used} <= internal, name
 
