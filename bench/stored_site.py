@@ -60,7 +60,8 @@ def write_site(folder: Path, users: int, archive_s: int) -> None:
     write_kek_file(files, str(folder / KEK_FILE), key_text(keys.kek))
     client, peer, metrics = (Address(LOOPBACK, port) for port in free_ports(3))
     node = bootstrap.NewNode(FIRST, client, peer, metrics)
-    cluster = bootstrap.new_cluster([node], {CLIENT: (Role.OPERATOR, Role.FRONTEND)}, os.urandom, began_ms)
+    roles = Role.OPERATOR, Role.FRONTEND, Role.CONNECTOR
+    cluster = bootstrap.new_cluster([node], {CLIENT: roles}, os.urandom, began_ms)
     cluster = replace(cluster, state=after_tail(cluster.state))
     (member_id,), identity, empty, at = cluster.members, cluster.identity, cluster.state, cluster.state.position
     bootstrap.write_client_files(files, folder, cluster, CLIENT, began_ms)
