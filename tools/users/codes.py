@@ -141,7 +141,7 @@ async def bypass(
     needs the operator role.
 
     With --json: {"user_id", "passcode", "expires_ms"}; for several users {"users": [{"user_id", "passcode",
-    "expires_ms"}], "failed": [{"user_id", "error", "message", "advice"}]}
+    "expires_ms"}], "failed": [{"user_id", "error", "message", "advice", "outcome"}]}
 
     For example: watchword bypass alice --for 15m --reason "ticket 4711"
     """

@@ -388,7 +388,7 @@ async def disable(session: Session, user: UsersArgument) -> ExitCode:
     They are also disconnected at the applications that are set up for it. `watchword user show` has the results.
 
     With --json: {"user_id", "state"}; for several users {"users": [{"user_id", "state"}], "failed": [{"user_id",
-    "error", "message", "advice"}]}
+    "error", "message", "advice", "outcome"}]}
 
     For example: watchword user disable - < leavers.txt
     """
