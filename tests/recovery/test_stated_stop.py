@@ -136,7 +136,8 @@ def test_it_is_refused_where_the_old_site_may_be_running(site, option):
     assert (code, "--stopped-at" in said.err) == (2, True)
 
 
-def test_a_drill_prints_the_wait_of_apps_beside_its_recovery_time(site):
+def test_a_drill_prints_the_wait_of_apps_beside_its_recovery_time(site, monkeypatch):
+    monkeypatch.setattr("tools.drill.run.check_site", lambda _state: None)  # this site's needs are made up
     site.take_copies()
     code, said = site.run_recovery(
         ["drill", "--from", str(site.copies[-1]), "--kek", str(site.write_key(site.ring.kek))]

@@ -80,8 +80,6 @@ def drill(
     if sum((live, stored, bool(kit))) > 1:
         raise InvalidArgument("the options name more than one backup to test", advice="use --live, --stored or --kit")
     if kit is not None:
-        is_stored = source is None or is_folder(source)
-        return drill_command(
-            session, DrillArguments(source, keys_from_kit(kits.read(kit, session.output)), endpoint, is_stored)
-        )
+        keys = keys_from_kit(kits.read(kit, session.output))
+        return drill_command(session, DrillArguments(source, keys, endpoint, source is None or is_folder(source)))
     return drill_command(session, DrillArguments(source, keys_for_command(session, kek), endpoint, stored))

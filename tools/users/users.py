@@ -348,16 +348,14 @@ async def list_(
                 page = answer.next_page_token
             if not page or (len(found) >= limit and not all_):
                 break
-    if session.output.as_json:
-        session.output.answer({"users": [user_document(user) for user in found], "next_page": page or None})
-    else:
-        _print_table(session, found)
-        if page:
-            session.output.note(f"there are more users: --page {page}, or --all")
+    _print_users(session, found, page)
     return ExitCode.OK
 
 
-def _print_table(session: Session, found: Sequence["administration.User"]) -> None:
+def _print_users(session: Session, found: Sequence["administration.User"], next_page: str) -> None:
+    if session.output.as_json:
+        session.output.answer({"users": [user_document(user) for user in found], "next_page": next_page or None})
+        return
     known = [
         field for field in CONTACT_FIELDS if session.output.wide and any(getattr(user.person, field) for user in found)
     ]
@@ -365,6 +363,8 @@ def _print_table(session: Session, found: Sequence["administration.User"]) -> No
     session.output.table(
         (*COLUMNS, *(field.upper().replace("_", " ") for field in known)), rows, CORE, empty="no users"
     )
+    if next_page:
+        session.output.note(f"there are more users: --page {next_page}, or --all")
 
 
 async def _search(
