@@ -87,7 +87,7 @@ class Etcd:
     async def save_snapshot(self, file: Path) -> float:
         """Return the seconds that `etcdctl snapshot save` takes."""
         leader = await self.leader()
-        tls = ["--cacert", self.directory / leader / CA_FILE]
+        tls: list[str | Path] = ["--cacert", self.directory / leader / CA_FILE]
         tls += ["--cert", self.directory / f"{CLIENT}.pem", "--key", self.directory / f"{CLIENT}.key"]
         began = time.monotonic()
         await _run_etcdctl("--endpoints", f"https://{self.endpoints[leader]}", *tls, "snapshot", "save", file)

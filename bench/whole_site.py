@@ -182,7 +182,7 @@ def copy_off_site(machine: Machine, sftp: Any, passphrase: str) -> tuple[Path, s
     former = shutil.copy(machine.host.kit, machine.folder / "former-kit")
     made = machine.run("kit", "create", "--from", former, *reader, given=f"{passphrase}\n")
     wait_until_copied()
-    return shutil.copy(machine.host.kit, machine.folder / "kit"), made["passphrase"]
+    return Path(shutil.copy(machine.host.kit, machine.folder / "kit")), made["passphrase"]
 
 
 def measure(folder: Path, users: int) -> dict[str, float]:
