@@ -348,20 +348,14 @@ async def list_(
                 page = answer.next_page_token
             if not page or (len(found) >= limit and not all_):
                 break
-    _print_page(session, found, page)
+    _print_users(session, found, page)
     return ExitCode.OK
 
 
-def _print_page(session: Session, found: Sequence["administration.User"], next_page: str) -> None:
+def _print_users(session: Session, found: Sequence["administration.User"], next_page: str) -> None:
     if session.output.as_json:
         session.output.answer({"users": [user_document(user) for user in found], "next_page": next_page or None})
-    else:
-        _print_table(session, found)
-        if next_page:
-            session.output.note(f"there are more users: --page {next_page}, or --all")
-
-
-def _print_table(session: Session, found: Sequence["administration.User"]) -> None:
+        return
     known = [
         field for field in CONTACT_FIELDS if session.output.wide and any(getattr(user.person, field) for user in found)
     ]
@@ -369,6 +363,8 @@ def _print_table(session: Session, found: Sequence["administration.User"]) -> No
     session.output.table(
         (*COLUMNS, *(field.upper().replace("_", " ") for field in known)), rows, CORE, empty="no users"
     )
+    if next_page:
+        session.output.note(f"there are more users: --page {next_page}, or --all")
 
 
 async def _search(
@@ -392,7 +388,7 @@ async def disable(session: Session, user: UsersArgument) -> ExitCode:
     They are also disconnected at the applications that are set up for it. `watchword user show` has the results.
 
     With --json: {"user_id", "state"}; for several users {"users": [{"user_id", "state"}], "failed": [{"user_id",
-    "error", "message", "advice"}]}
+    "error", "message", "advice", "outcome"}]}
 
     For example: watchword user disable - < leavers.txt
     """
