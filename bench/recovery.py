@@ -45,6 +45,7 @@ CHECKOUT, RELEASE = "checkout", "release"
 RELEASE_RATIOS_MAX: Final = dict.fromkeys(("restore", "drill", "backup"), 1.1)
 JOIN_RATIO_MAX, P99_RATIO_MAX, MILLION_RATIO_MAX, NODE_MIB_MAX = 2.0, 1.5, 12.0, 4_096
 RELEASE_STEPS: Final = (*RELEASE_RATIOS_MAX, "busy-backup")
+LIVE_STEPS: Final = ("backup", "busy-backup")  # their node would override the stated stop of a later restore
 GROWING_STEPS: Final = ("join", "writing-join", "killed-leader")  # they change the cluster, so they run only once
 REQUIRED: Final = "must: "
 
@@ -169,8 +170,10 @@ async def measure(options: argparse.Namespace, users: int, scratch: Path, result
     """Return whether all steps succeeded. The releases and the steps take turns, since the machine's speed varies."""
     succeeded = []
     chosen = [step for step in STEPS if step in options.only]
+    without_node = [step for step in chosen if step not in (*LIVE_STEPS, *GROWING_STEPS)]
+    live = [step for step in chosen if step in LIVE_STEPS]
     async with open_sites(options, users, scratch, results) as sites:
-        for step in [step for step in chosen if step not in GROWING_STEPS] * options.rounds:
+        for step in without_node * options.rounds + live * options.rounds:
             for name, site in sites.items():
                 if name == CHECKOUT or step in RELEASE_STEPS:
                     succeeded.append(await attempt(site, step, STEPS[step](site)))

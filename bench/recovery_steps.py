@@ -70,6 +70,7 @@ class Site:
         stop = ("--stopped-at", datetime.fromtimestamp(stopped_s, UTC).isoformat())
         async with self._restored(backup, *stop, figure="file_restore_command") as (answer, client, began):
             self.save("file_restore_serves_s", time.monotonic() - began)
+            assert answer["stopped_at"] is not None, f"the stated stop was ignored: {answer['warnings']}"
             await asyncio.sleep(answer["totp_from"] / 1000 - time.time())
             verdict = await client.verify(APP_USER, code_at(APP, int(time.time()) // APP_PERIOD_S))
             assert verdict.accepted, f"the app's code was rejected: {verdict.reason}"
