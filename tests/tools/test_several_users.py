@@ -129,11 +129,11 @@ def test_an_outage_names_every_entry_whose_outcome_is_unknown(
 ) -> None:
     calls = Calls(monkeypatch, u3=NoQuorum("no majority"), u9=NoQuorum("no majority"))
     code, out, err = watchword(*command, *USERS)
-    assert (code, calls.users) == (3, USERS[: 1 + GROUP_SIZE])
+    assert (code, calls.users) == (3, USERS[: 3 + GROUP_SIZE])
     assert {word for word in out.split() if word in USERS} == set(calls.users) - {"u3", "u9"}
     assert err.splitlines()[1:] == [
         "the outcome is unknown for: u3, u9",
-        "not tried: 23 more users; repeat the command",
+        "not tried: 21 more users; repeat the command",
     ]
 
 
@@ -141,16 +141,16 @@ def test_the_json_of_an_outage_accounts_for_every_entry(watchword: Run, monkeypa
     Calls(monkeypatch, u2=NotFound("unknown"), u3=NoQuorum("no majority"), u9=NoQuorum("no majority"))
     document = json.loads(watchword("user", "disable", *USERS, "--json")[1])
     outcomes = {each["user_id"]: each["outcome"] for each in document["failed"]}
-    assert outcomes == {"u2": "refused", "u3": "unknown", "u9": "unknown"} | dict.fromkeys(USERS[17:], "not_tried")
+    assert outcomes == {"u2": "refused", "u3": "unknown", "u9": "unknown"} | dict.fromkeys(USERS[19:], "not_tried")
     assert [each["user_id"] for each in document["users"]] == [user for user in USERS if user not in outcomes]
 
 
-def test_group_add_stops_after_the_group_with_an_error(watchword: Run, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_group_add_begins_no_change_after_an_error(watchword: Run, monkeypatch: pytest.MonkeyPatch) -> None:
     calls = Calls(monkeypatch, u2=NotFound("unknown"), u9=NoQuorum("no majority"))
     code, out, err = watchword("group", "add", "VPN", *USERS, "--json")
     assert (code, out, json.loads(err)["message"]) == (1, "", "u2: unknown (the outcome is unknown for: u9)")
     calls = Calls(monkeypatch, u2=NotFound("unknown"))
-    assert (watchword("group", "add", "VPN", *USERS)[0], calls.users) == (1, USERS[: 1 + GROUP_SIZE])
+    assert (watchword("group", "add", "VPN", *USERS)[0], calls.users) == (1, USERS[: 2 + GROUP_SIZE])
 
 
 def test_all_users_are_listed_in_large_pages(watchword: Run, node: FakeNode) -> None:

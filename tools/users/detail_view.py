@@ -1,5 +1,6 @@
 """Formats a user's phone numbers, email address and other details as JSON and as text."""
 
+from functools import cache
 from typing import TYPE_CHECKING, Any
 
 from cluster.state.users.fields import TYPED_FIELDS
@@ -11,13 +12,10 @@ if TYPE_CHECKING:
 
 def details_document(person: "people.Person", source: "people.Source") -> dict[str, Any]:
     """Describe the details for --json. Unknown values are null."""
-    from watchword.client import name_of
-    from watchword.v1.people_pb2 import Method as Methods
-
     return {
         **{name: getattr(person, name) or None for name in TYPED_FIELDS},
-        "method": name_of(Methods, person.method, "METHOD_").lower().replace("_", "-") or None,
-        "allowed": [name_of(Methods, method, "METHOD_").lower().replace("_", "-") for method in person.allowed.methods],
+        "method": _name_method(person.method) or None,
+        "allowed": [_name_method(method) for method in person.allowed.methods],
         "pin_mode": person.pin_mode,
         "notify": person.notify,
         "source": {
@@ -29,6 +27,14 @@ def details_document(person: "people.Person", source: "people.Source") -> dict[s
         if source.name
         else None,
     }
+
+
+@cache
+def _name_method(method: int) -> str:
+    from watchword.client import name_of
+    from watchword.v1.people_pb2 import Method as Methods
+
+    return name_of(Methods, method, "METHOD_").lower().replace("_", "-")
 
 
 def contact_lines(person: "people.Person", source: "people.Source") -> list[str]:

@@ -4,7 +4,8 @@ The result for one is a single document, as scripts expect. The result for sever
 is reported, and does not stop the others. Entries are changed in groups, which share log entries and round trips.
 """
 
-from collections.abc import Awaitable, Callable, Iterator, Sequence
+from collections import deque
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Annotated, Any, Final
 
@@ -115,47 +116,44 @@ async def change_each(
     owner_of: Callable[[str], str] = str,
     stops_at_error: bool = False,
 ) -> ListResult:
-    """Change the entries, and print a line for each, in their order. An outage skips the remaining groups.
+    """Change the entries, and print a line for each, in their order. After an outage, no further change begins.
 
-    Entries with the same owner are changed one after the other.
+    Each answer starts the next change, since a node would hold back the last calls of a fixed group to collect more.
+    Entries with the same owner are changed one after the other. The first entry is changed alone, so a cluster that is
+    down from the start leaves only that one in doubt.
     """
     import asyncio
 
     output = session.output
     result = ListResult()
     last_error = None
+    waiting = deque(entries)
+    running: dict[str, tuple[str, asyncio.Future[dict[str, Any]]]] = {}  # by owner, oldest first
+    running_max = 1
     async with session.client() as client:
-        for group in _divide(entries, owner_of):
-            answers = await asyncio.gather(*(change(client, entry) for entry in group), return_exceptions=True)
-            for entry, answer in zip(group, answers, strict=True):
-                if isinstance(answer, WatchwordError):
-                    if stops_at_error or isinstance(answer, Unavailable):
-                        last_error, _ = error_document(answer)
-                    _note_error(output, result, kind, entry, answer)
-                elif isinstance(answer, BaseException):
-                    raise answer
+        try:
+            while waiting or running:
+                while waiting and len(running) < running_max and owner_of(waiting[0]) not in running:
+                    entry = waiting.popleft()
+                    running[owner_of(entry)] = entry, asyncio.ensure_future(change(client, entry))
+                entry, answer = running.pop(next(iter(running)))
+                try:
+                    result.done.append(await answer)
+                except WatchwordError as error:
+                    if stops_at_error or isinstance(error, Unavailable):
+                        last_error, _ = error_document(error)
+                        waiting.clear()
+                    _note_error(output, result, kind, entry, error)
                 else:
-                    result.done.append(answer)
                     if line_of is not None and not output.as_json:
-                        output.answer({}, line_of(answer))
-            if last_error is not None:
-                _note_stop(output, result, kind, entries, last_error)
-                break
+                        output.answer({}, line_of(result.done[-1]))
+                running_max = GROUP_SIZE
+        finally:
+            for _, answer in running.values():
+                answer.cancel()
+    if last_error is not None:
+        _note_stop(output, result, kind, entries, last_error)
     return result
-
-
-def _divide(entries: Sequence[str], owner_of: Callable[[str], str]) -> Iterator[list[str]]:
-    """The first entry is a group of its own, so a cluster that is down from the start leaves only that one in doubt."""
-    by_owner: dict[str, str] = {}
-    size_max = 1
-    for entry in entries:
-        if len(by_owner) == size_max or owner_of(entry) in by_owner:
-            yield [*by_owner.values()]
-            by_owner = {}
-            size_max = GROUP_SIZE
-        by_owner[owner_of(entry)] = entry
-    if by_owner:
-        yield [*by_owner.values()]
 
 
 def _note_error(output: Output, result: ListResult, kind: ListKind, entry: str, error: WatchwordError) -> None:

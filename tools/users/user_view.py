@@ -1,5 +1,6 @@
 """A user and the user's sign-ins, for --json and as lines and rows."""
 
+from functools import cache
 from typing import TYPE_CHECKING, Any
 
 from tools.scopes import with_scope
@@ -51,26 +52,27 @@ def groups_of(user: "administration.User") -> list[str]:
 
 
 def state_of(user: "administration.User") -> str:
-    from watchword.client import name_of
-    from watchword.v1.administration_pb2 import UserState
-
-    return name_of(UserState, user.state, "USER_STATE_").lower()
+    return _name_value("state", user.state, "USER_STATE_")
 
 
 def standing_of(user: "administration.User") -> str | None:
     """Return "synchronized", "local" or "unmatched". Lists of users, and sites without a directory, have none."""
-    from watchword.client import name_of
-    from watchword.v1.identities_pb2 import Standing
-
-    return name_of(Standing, user.standing, "STANDING_").lower() or None
+    return _name_value("standing", user.standing, "STANDING_") or None
 
 
 def role_of(user: "administration.User") -> str | None:
     """Return the user's console role, if any."""
-    from watchword.client import name_of
-    from watchword.v1.administration_pb2 import Role
+    return _name_value("role", user.role, "ROLE_") or None
 
-    return name_of(Role, user.role, "ROLE_").lower() or None
+
+@cache
+def _name_value(field: str, value: int, prefix: str) -> str:
+    """Name the value of one of a user's enum fields. It is cached, since a listing asks for every user."""
+    from watchword.client import name_of
+    from watchword.v1.administration_pb2 import Role, UserState
+    from watchword.v1.identities_pb2 import Standing
+
+    return name_of({"state": UserState, "standing": Standing, "role": Role}[field], value, prefix).lower()
 
 
 def user_row(user: "administration.User") -> tuple[str, ...]:
