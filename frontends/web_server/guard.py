@@ -182,7 +182,10 @@ class Guard:
     def _check_encryption(self, scope: Scope, peer: Host | None, headers: Headers) -> None:
         """A proxy may take plain HTTP, and forward it with TLS. Only a health check holds no secret."""
         if self._is_listed(peer) and _is_marked_as_plain(headers) and scope["path"] != "/health":
-            text = said("This connection isn’t encrypted. Use an address that begins with https://.")
+            if _browser_uses_https(scope):
+                text = said("A proxy reports that this connection isn’t encrypted. Contact your helpdesk.")
+            else:
+                text = said("This connection isn’t encrypted. Use an address that begins with https://.")
             raise Refused(403, PLAIN_HTTP, said("Request blocked"), text)
 
     def _check_network(self, scope: Scope, host: Host | None, *, is_proxy: bool) -> None:
@@ -227,7 +230,7 @@ class Guard:
                 return refusal(why.status, why.reason, MESSAGES.get(why.reason) or why.reason.replace("_", " "))
         if scope["path"].startswith(self._programs):
             return JSONResponse({"error": why.reason}, why.status)
-        if why.reason == PLAIN_HTTP and scope["method"] in {"GET", "HEAD"}:
+        if why.reason == PLAIN_HTTP and scope["method"] in {"GET", "HEAD"} and not _browser_uses_https(scope):
             url = f"{self._base}/{quote(scope['path'].removeprefix('/'))}?{scope['query_string'].decode('latin-1')}"
             return RedirectResponse(url.removesuffix("?"), 307)
         return self._pages.problem(why.status, why.title, why.text)
@@ -244,6 +247,14 @@ def _is_marked_as_plain(headers: Headers) -> bool:
     for element in _list_values(headers, "forwarded")[:1]:
         protocols += FORWARDED_PROTOCOL.findall(element)
     return "http" in map(str.lower, protocols)
+
+
+def _browser_uses_https(scope: Scope) -> bool:
+    """Whether the request has a header that browsers send only over HTTPS.
+
+    If a proxy marks it as plain all the same, TLS ends before that proxy, and a redirect would be repeated forever.
+    """
+    return "sec-fetch-mode" in Headers(scope=scope)
 
 
 def _host_of(text: str) -> Host | None:

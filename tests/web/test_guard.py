@@ -128,6 +128,15 @@ def test_what_a_listed_proxy_marks_as_plain_http_reaches_no_page(
         assert site.log.getvalue().count("plain_http") == 3
 
 
+def test_a_browser_that_already_uses_https_gets_an_explanation_instead_of_endless_redirects(tmp_path: Path) -> None:
+    site = web(tmp_path, 'proxies = ["127.0.0.1"]', services=(WebService("all", (Route("/all", staff),)),))
+    headers = {"x-forwarded-for": "198.51.100.1", "x-forwarded-proto": "http", "sec-fetch-mode": "navigate"}
+    page = site.client.get("/all", headers=headers)
+    assert page.status_code == 403
+    assert "A proxy reports that this connection" in page.text
+    assert "plain_http" in site.log.getvalue()
+
+
 def test_behind_haproxy_the_mark_of_a_listed_proxy_counts_too(tmp_path: Path) -> None:
     site = web(tmp_path)
     guard = Guard(

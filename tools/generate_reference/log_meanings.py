@@ -240,7 +240,8 @@ OF_WEB_PROGRAMS: Final = {
     " file has this application without `single_sign_on`.",
     "no_directory": "No directory could check a password or an account for a page.",
     "page_failed": "A page could not be rendered; this is a bug.",
-    "page_refused": "A request was rejected before it reached a page. `plain_http`: a listed proxy got it without TLS.",
+    "page_refused": "A request was rejected before it reached a page. `plain_http`: a listed proxy got it without TLS;"
+    " if TLS ends before that proxy, have it send `X-Forwarded-Proto: https`.",
     "page_sent": "A request was answered. The event has neither path nor query.",
     "api_refused": "The HTTP API refused a call for its key or network, or got no decision from the cluster.",
     "plugin_refused": "A plug-in sent a wrong secret or a name in an ambiguous domain, or called from another network.",
