@@ -131,6 +131,17 @@ async def test_a_held_version_accepts_as_before_and_names_the_front_ends(tmp_pat
         assert '"shop", may be rejected' in await problem_of(org)
 
 
+async def test_the_warning_of_a_held_version_says_that_it_has_only_display_names(tmp_path):
+    async with organization(tmp_path, RecordingNode(command_version=features.KNOWN_APPLICATIONS - 1)) as org:
+        await org.add("anna")
+        await restrict(org, "rule")
+        await org.operator.set_settings(Settings(version_rise_held=True))
+        await org.frontend.verify("anna", org.code("anna"), application="Corporate VPN", access=AccessContext("gw"))
+        problem = await problem_of(org)
+        assert '"corporate vpn"' in problem
+        assert "display names, which may differ from the names that rules match" in problem
+
+
 async def test_the_change_that_first_rejects_a_front_end_names_it(org):
     await org.add("anna")
     await org.manage(radius=["wiki"])

@@ -23,6 +23,11 @@ from watchword.v1.rules_pb2 import RuleWarning
 REJECTED_HOURS: Final = 24  # how long a rejected front end stays a problem
 _UNNAMED: Final = "(no name)"
 _REMEDY: Final = "let each send the name of a known application, or list its name in a rule (docs/rules.md)"
+# A rule that listed a display name would end the warning, and the front end would still be rejected.
+_REMEDY_BEFORE_REJECTION: Final = (
+    "these are their display names, which may differ from the names that rules match; list the latter in a rule"
+    " (docs/rules.md#front-ends-must-name-a-known-application)"
+)
 
 
 def warn_of_change(sides: Sides, now_ms: int) -> Generator[None, None, list[RuleWarning]]:
@@ -61,18 +66,18 @@ def find_problems(state: State, display_names: Iterable[str], now_ms: int) -> Ge
         return []
     if state.identity.command_version >= features.KNOWN_APPLICATIONS:
         names = yield from _find_names(state, {Reason.UNKNOWN_APPLICATION}, REJECTED_HOURS, now_ms)
-        effect = "were rejected"
+        effect = f"were rejected: {_REMEDY}"
     elif state.settings.version_rise_held:
         names = yield from _find_names(state, ACCEPTANCES, tallies.RECENT_HOURS, now_ms)
         names -= set(map(fold_name, display_names))
-        effect = "may be rejected once the command version rises"
+        effect = f"may be rejected once the command version rises: {_REMEDY_BEFORE_REJECTION}"
     else:
         return []
     unknown = sorted(name for name in names if not unknown_applications.is_known(state, index, name))
     if not unknown:
         return []
     listed = format_names([name or _UNNAMED for name in unknown])
-    text = f"front ends that name an unknown application, {listed}, {effect}: {_REMEDY}"
+    text = f"front ends that name an unknown application, {listed}, {effect}"
     return [warning("unknown_application", text)]
 
 
