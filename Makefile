@@ -1,10 +1,9 @@
 # The commands of a developer. All of them run in .venv, which is made when it is first needed. Outside .venv, only root
 # on Debian gets anything installed: Python's venv package, and the programs that the slow and long tests need.
 
-# The system's Python is preferred, because the Debian package runs on it. A Python that was built without optimizations,
-# which is pyenv's default, also needs about 20% more processor time.
-PYTHON ?= $(shell /usr/bin/python3 -c 'import ensurepip, sys; assert sys.version_info >= (3, 11)' 2>/dev/null \
-	&& echo /usr/bin/python3 || echo python3)
+# The version in .python-version is preferred, because `make fuzz` needs it.
+PYTHON ?= $(shell for python in python$$(cat .python-version) python3 python3.15; do \
+	$$python -c 'import sys; assert sys.version_info >= (3, 14)' 2>/dev/null && break; done; echo $$python)
 SOAK_SECONDS ?= 600
 CUTS ?= 200
 FAULTS_SECONDS ?= 600

@@ -8,7 +8,7 @@ import pytest
 from tools.generate_proto import PACKAGE, ROOT, SETTINGS_PROTO, generate, with_declared_settings
 
 
-@pytest.mark.skipif(sys.version_info >= (3, 14), reason="machine: the pinned generator needs Python 3.13 or earlier")
+@pytest.mark.skipif(sys.version_info >= (3, 15), reason="machine: the pinned generator needs Python 3.14")
 def test_generated_code_is_current(tmp_path: Path) -> None:
     fresh = {file: (tmp_path / file).read_text() for file in generate(tmp_path)}
     present = {path.relative_to(ROOT): path.read_text() for path in (ROOT / PACKAGE).glob("*_pb2*")}

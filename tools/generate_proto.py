@@ -3,7 +3,7 @@
 It first writes the fields of the message `Settings` into `proto/`, from the declarations of the settings.
 
 Generated code refuses libraries that are older than its generator. So that the client fits into existing applications,
-an old generator is installed in a folder of its own. It has builds for Python 3.11 to 3.13.
+the oldest generator for Python 3.14 is installed in a folder of its own. It has no build for 3.15.
 """
 
 import re

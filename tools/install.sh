@@ -1,7 +1,7 @@
 #!/bin/sh
 # Makes .venv. `install.sh server` installs the packages that the server needs (requirements.txt), `install.sh
 # development` also those for tests and checks (requirements-dev.txt). It may be run again at any time: it adds what is
-# missing, and makes a new .venv only if the present one is incomplete or was moved.
+# missing, and makes a new .venv only if the present one is incomplete, was moved, or has a Python that is too old.
 set -eu
 cd "$(dirname "$0")/.."
 here=$(pwd -P)
@@ -21,6 +21,10 @@ fail() {
     exit 1
 }
 
+is_suitable() {
+    "$1" -c 'import sys; sys.exit(sys.version_info < (3, 14))'
+}
+
 [ "$(uname -s)" = Linux ] ||
     fail "Watchword runs only on Linux, and this is $(uname -s): use a virtual machine or a container with Linux"
 
@@ -35,9 +39,9 @@ fail() {
 trap "kill $! 2>/dev/null || true" EXIT
 
 command -v "$python" >/dev/null 2>&1 ||
-    fail "there is no '$python' on this machine: install Python 3.11 or newer (Debian: apt-get install python3 python3-venv), or name one with PYTHON=/path/to/python3"
-"$python" -c 'import sys; sys.exit(sys.version_info < (3, 11))' ||
-    fail "'$python' is $("$python" -V 2>&1), but Watchword needs 3.11 or newer: name another one with PYTHON=/path/to/python3"
+    fail "there is no '$python' on this machine: install Python 3.14 or newer, or name one with PYTHON=/path/to/python3"
+is_suitable "$python" ||
+    fail "'$python' is $("$python" -V 2>&1), but Watchword needs 3.14 or newer: name another one with PYTHON=/path/to/python3"
 
 if ! "$python" -c 'import ensurepip, venv' >/dev/null 2>&1; then
     package=$("$python" -c 'import sys; print("python%d.%d-venv" % sys.version_info[:2])')
@@ -55,7 +59,7 @@ fi
 # An environment that was copied from another place still names that place. One without pip was never finished.
 if [ -e .venv ]; then
     prefix=$(.venv/bin/python -c 'import sys; print(sys.prefix)' 2>/dev/null || true)
-    if [ "$prefix" != "$here/.venv" ] || ! .venv/bin/python -m pip --version >/dev/null 2>&1; then
+    if [ "$prefix" != "$here/.venv" ] || ! .venv/bin/python -m pip --version >/dev/null 2>&1 || ! is_suitable .venv/bin/python; then
         rm -rf .venv
     fi
 fi

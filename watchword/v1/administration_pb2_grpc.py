@@ -10,7 +10,7 @@ from watchword.v1 import codes_pb2 as watchword_dot_v1_dot_codes__pb2
 from watchword.v1 import identities_pb2 as watchword_dot_v1_dot_identities__pb2
 from watchword.v1 import settings_pb2 as watchword_dot_v1_dot_settings__pb2
 
-GRPC_GENERATED_VERSION = '1.68.1'
+GRPC_GENERATED_VERSION = '1.75.1'
 GRPC_VERSION = grpc.__version__
 _version_not_supported = False
 

@@ -5,7 +5,7 @@ import warnings
 
 from watchword.v1 import api_keys_pb2 as watchword_dot_v1_dot_api__keys__pb2
 
-GRPC_GENERATED_VERSION = '1.68.1'
+GRPC_GENERATED_VERSION = '1.75.1'
 GRPC_VERSION = grpc.__version__
 _version_not_supported = False
 

@@ -7,7 +7,7 @@ from watchword.v1 import authentication_pb2 as watchword_dot_v1_dot_authenticati
 from watchword.v1 import first_factor_pb2 as watchword_dot_v1_dot_first__factor__pb2
 from watchword.v1 import identities_pb2 as watchword_dot_v1_dot_identities__pb2
 
-GRPC_GENERATED_VERSION = '1.68.1'
+GRPC_GENERATED_VERSION = '1.75.1'
 GRPC_VERSION = grpc.__version__
 _version_not_supported = False
 

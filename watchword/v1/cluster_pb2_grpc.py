@@ -9,7 +9,7 @@ from watchword.v1 import keys_pb2 as watchword_dot_v1_dot_keys__pb2
 from watchword.v1 import leases_pb2 as watchword_dot_v1_dot_leases__pb2
 from watchword.v1 import members_pb2 as watchword_dot_v1_dot_members__pb2
 
-GRPC_GENERATED_VERSION = '1.68.1'
+GRPC_GENERATED_VERSION = '1.75.1'
 GRPC_VERSION = grpc.__version__
 _version_not_supported = False
 

@@ -7,7 +7,7 @@ from watchword.v1 import disconnects_pb2 as watchword_dot_v1_dot_disconnects__pb
 from watchword.v1 import groups_pb2 as watchword_dot_v1_dot_groups__pb2
 from watchword.v1 import people_pb2 as watchword_dot_v1_dot_people__pb2
 
-GRPC_GENERATED_VERSION = '1.68.1'
+GRPC_GENERATED_VERSION = '1.75.1'
 GRPC_VERSION = grpc.__version__
 _version_not_supported = False
 

@@ -7,7 +7,7 @@ from watchword.v1 import browsers_pb2 as watchword_dot_v1_dot_browsers__pb2
 from watchword.v1 import challenges_pb2 as watchword_dot_v1_dot_challenges__pb2
 from watchword.v1 import self_service_pb2 as watchword_dot_v1_dot_self__service__pb2
 
-GRPC_GENERATED_VERSION = '1.68.1'
+GRPC_GENERATED_VERSION = '1.75.1'
 GRPC_VERSION = grpc.__version__
 _version_not_supported = False
 

@@ -7,7 +7,7 @@ from watchword.v1 import break_in_pb2 as watchword_dot_v1_dot_break__in__pb2
 from watchword.v1 import problems_pb2 as watchword_dot_v1_dot_problems__pb2
 from watchword.v1 import site_pb2 as watchword_dot_v1_dot_site__pb2
 
-GRPC_GENERATED_VERSION = '1.68.1'
+GRPC_GENERATED_VERSION = '1.75.1'
 GRPC_VERSION = grpc.__version__
 _version_not_supported = False
 
