@@ -201,7 +201,7 @@ def order(file: Path) -> int:
             print(f"{PAUSE}{error.pause_s}", file=sys.stderr)
         line = f"{CAUSE}the ACME server: {' '.join(problem_of(error).split())}"
         code = 1
-    except (ValueError, LookupError, TypeError, AttributeError, httpx.InvalidURL):
+    except ValueError, LookupError, TypeError, AttributeError, httpx.InvalidURL:
         line = f"{CAUSE}the ACME server's answer is malformed: check the option directory"
         code = 1
     print(line, file=sys.stderr, flush=True)

@@ -35,7 +35,7 @@ class Children:
     module: str
     has_units = False
 
-    def launch_of(self, plan: Plan) -> "Child":
+    def launch_of(self, plan: Plan) -> Child:
         return Child(plan, self.runtime, self.module)
 
 

@@ -73,7 +73,7 @@ def load_kept(directory: Path) -> Kept | None:
         key = (directory / "last-good.key").read_bytes()
         opened = AESGCM(key).decrypt(sealed[:_NONCE_BYTES], sealed[_NONCE_BYTES:], _PURPOSE)
         return msgspec.msgpack.decode(opened, type=Kept)
-    except (OSError, ValueError, InvalidTag, msgspec.DecodeError):
+    except OSError, ValueError, InvalidTag, msgspec.DecodeError:
         return None
 
 

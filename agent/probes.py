@@ -159,7 +159,7 @@ def alerts(file: Path) -> Iterator[Probe]:
             yield Probe(name, name, partial(_skip, "only a message can test it; run `watchword alerts test`"))
 
 
-def _mail_server(server: "Server") -> Probe:
+def _mail_server(server: Server) -> Probe:
     from connectors.mail.delivery import MailServer
 
     async def log_in() -> str:

@@ -54,7 +54,7 @@ class Units:
     state = Path("/var/lib/watchword-services/syslog")
     has_units = True
 
-    def launch_of(self, plan: Plan) -> "Unit":
+    def launch_of(self, plan: Plan) -> Unit:
         return Unit(plan)
 
 

@@ -24,8 +24,6 @@ overload         twice the rate that the cluster can take
 endurance        an hour at half the capacity, with backups, scrubs and synchronization; runs only if it is named
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json

@@ -1,7 +1,5 @@
 """An agent of the cluster's release beside its first node, which runs the services of a site file on loopback."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """The command line and the profile with which benchmarks make backups and run other commands."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

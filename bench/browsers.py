@@ -5,8 +5,6 @@ Cookies are kept, and redirects between pages are followed. Requests are built b
 are left to the tests.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import re

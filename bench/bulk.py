@@ -11,8 +11,6 @@ token-delete  `token delete -` for one user in fifty
 The exit code is 1 if a step or a sign-in fails.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import time

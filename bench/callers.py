@@ -4,8 +4,6 @@ They share the cores with the servers. So they build their requests by hand, whi
 time that pyrad or httpx need. Sockets are kept.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import hmac

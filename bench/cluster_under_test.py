@@ -1,7 +1,5 @@
 """A cluster of real nodes in a directory of its own: files, processes and channels."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import socket

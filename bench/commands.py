@@ -1,7 +1,5 @@
 """The time of `watchword status`, against `watchword user list`."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import subprocess

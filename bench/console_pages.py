@@ -5,8 +5,6 @@ page takes over a second, including the first time. A search counts until it has
 Exports and the node's indexing after its start are reported, but have no limit.
 """
 
-from __future__ import annotations
-
 import asyncio
 import html
 import re

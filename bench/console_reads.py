@@ -4,8 +4,6 @@ Both are processor time, so other programs on the machine hardly change them. It
 bench.console_reads
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import time

@@ -12,8 +12,6 @@ p99_ratio      the p99 of sign-ins in these times, compared with the p99 before 
 resident_mib   the largest memory of a node, with both
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json

@@ -1,7 +1,5 @@
 """A real OpenLDAP with the benchmark's users, who all have the same password."""
 
-from __future__ import annotations
-
 import asyncio
 import ssl
 import subprocess

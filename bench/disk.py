@@ -1,7 +1,5 @@
 """The duration of `fdatasync` on the disk with the data, after appends of 4 KiB, as the journal makes them."""
 
-from __future__ import annotations
-
 import os
 import time
 from pathlib import Path

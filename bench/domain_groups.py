@@ -4,8 +4,6 @@ The controller is a real Samba, which needs root. The connector makes one ordina
 users: python -m bench.domain_groups
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

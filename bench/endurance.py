@@ -9,8 +9,6 @@ minutes at 80% follow, which are only reported. Virtual machines are slower at t
 measured too, and so is the time for which the nodes wait for a core.
 """
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import json
@@ -224,7 +222,7 @@ class Run:
             for name, pid in list(pids.items()):
                 try:
                     self._samples[name].append(sample(pid))
-                except (psutil.Error, OSError):
+                except psutil.Error, OSError:
                     self._problems.append((f"{name} has ended", self._now_s()))
                     del pids[name], self._samples[name]
             await asyncio.sleep(SAMPLE_S)

@@ -3,8 +3,6 @@
 A `Put` is the least that such a database does for a sign-in: it reads nothing, and checks no code.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shutil

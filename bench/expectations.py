@@ -1,7 +1,5 @@
 """The figures that the project expects, compared with the measured ones."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any
 

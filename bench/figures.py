@@ -1,7 +1,5 @@
 """Percentiles, medians over rounds, and processor time."""
 
-from __future__ import annotations
-
 import statistics
 import time
 from collections.abc import Callable, Iterable, Sequence

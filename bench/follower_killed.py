@@ -5,8 +5,6 @@ call in the seconds after the kill, less the slowest call in as many seconds bef
 pauses.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from contextlib import AsyncExitStack

@@ -3,8 +3,6 @@
 The web program does TLS itself.
 """
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 import sys

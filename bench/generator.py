@@ -1,7 +1,5 @@
 """Builds and runs load.go. A load generator in Python would hold etcd back by about a fifth."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -3,8 +3,6 @@
 The directory is a real OpenLDAP, and the node has its real services but no Raft: python -m bench.groups
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import subprocess

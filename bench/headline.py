@@ -4,8 +4,6 @@ The load is an open loop of 300 unary sign-ins a second over mutual TLS, from se
 address of HAProxy. Each node writes its whole state every 15 s. The leader gets SIGKILL and starts again later.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections import Counter

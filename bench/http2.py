@@ -4,18 +4,16 @@ It implements only the part of HTTP/2 (RFC 9113) and gRPC that one method of a W
 block, no header compression, and answers of one frame. A call ends with a callback.
 """
 
-from __future__ import annotations
-
 import asyncio
 import ssl
 import struct
 from collections import deque
 from collections.abc import Callable
-from typing import Final, TypeAlias, cast
+from typing import Final, cast
 
 import grpc
 
-Ended: TypeAlias = Callable[[str, bytes], None]  # called with the status code's name and the answer
+type Ended = Callable[[str, bytes], None]  # called with the status code's name and the answer
 
 _PREFACE: Final = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 _DATA, _HEADERS, _RST_STREAM, _SETTINGS, _PING, _GOAWAY, _WINDOW_UPDATE = 0, 1, 3, 4, 6, 7, 8

@@ -4,8 +4,6 @@ The agent runs HAProxy, and a process for each of the portal, the console, the R
 and the mail connector. The mail server is absent, so no email is sent.
 """
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 import socket

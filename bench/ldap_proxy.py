@@ -3,8 +3,6 @@
 The proxy runs in a process of its own.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from contextlib import ExitStack, closing

@@ -3,8 +3,6 @@
 The process imports the release's packages, as `bench.released` describes.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import sys

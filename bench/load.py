@@ -1,7 +1,5 @@
 """A closed loop: each caller makes the next call as soon as it has an answer. All callers share one event loop."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import time

@@ -4,8 +4,6 @@ The load generator asks a follower, ours or etcd's, and repeats each call after 
 their default settings, and begin at the leader, which is their worst case.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import random

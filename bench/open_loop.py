@@ -4,8 +4,6 @@ A call's duration counts from the time when it was due. So it includes the delay
 of the server delays every call that is due in it. A closed loop would hide that (coordinated omission).
 """
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import random

@@ -1,7 +1,5 @@
 """What most organizations run: a synchronized directory, and an agent with RADIUS, SAML and OpenID Connect."""
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 from collections.abc import AsyncIterator

@@ -6,8 +6,6 @@ for the nodes either. Its processor time is among the figures. No call is repeat
 time when it was sent, and its delay until then is a figure of its own.
 """
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import multiprocessing

@@ -4,8 +4,6 @@ Two clusters of one node run side by side, with and without those users. Calls g
 their median times is from one run, and the machine's other load affects both alike.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import time

@@ -8,8 +8,6 @@ Nodes and web program have as much priority as their systemd units give them. Th
 so they go first while pages are measured, and last while sign-ins are.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

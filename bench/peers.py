@@ -1,7 +1,5 @@
 """Compares privacyIDEA's `/validate/check` with ours and with RADIUS."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 from typing import Any

@@ -10,8 +10,6 @@ The calls begin one after the other, as people arrive. Sign-ins are measured onc
 python -m bench.phones    the telephones' process: prints its port, and at the end of its input what people waited
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import secrets

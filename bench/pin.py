@@ -4,8 +4,6 @@ Each node hashes a person's PIN once, and remembers it. So the first sign-ins ar
 The nodes and their clients share the machine. The hash alone runs before and after them, in a thread for each core.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import secrets

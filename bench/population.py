@@ -1,7 +1,5 @@
 """The users of all benchmarks: their records in the first state, their directory entries, and their HOTP codes."""
 
-from __future__ import annotations
-
 import hashlib
 import uuid
 from collections import deque

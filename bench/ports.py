@@ -1,7 +1,5 @@
 """Free ports on the loopback address."""
 
-from __future__ import annotations
-
 import os
 import socket
 from itertools import cycle, islice

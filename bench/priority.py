@@ -3,8 +3,6 @@
 These are autogroups (sched(7)). They are weighted in steps of `nice`; ten steps are about a factor of ten.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress

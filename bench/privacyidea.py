@@ -4,8 +4,6 @@ It has a process for each core with four threads, signs neither its audit log no
 settings once a minute. `requirements-privacyidea.txt` is installed into an environment of its own, which stays.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shutil

@@ -1,7 +1,5 @@
 """HAProxy in front of a cluster under test. Its configuration is docs/haproxy.cfg with the cluster's addresses."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -1,7 +1,5 @@
 """What an old site stores besides tokens: users' details, sign-ins, addresses and sessions, and a full journal."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import shutil

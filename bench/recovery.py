@@ -17,8 +17,6 @@ killed-leader    the leader of the three nodes is killed
 The exit code is 1 if a step fails, or if a required target is missed.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json

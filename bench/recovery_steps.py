@@ -1,7 +1,5 @@
 """The steps of the recovery benchmark, with real nodes and the commands that an operator uses."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os
@@ -326,5 +324,5 @@ def _read_mib(pid: int, field: str) -> float:
     """A process's resident memory: VmRSS is the present one, and VmHWM its peak. Raises psutil.NoSuchProcess."""
     try:
         return int(Path(f"/proc/{pid}/status").read_text(encoding="utf-8").split(f"{field}:")[1].split()[0]) / 1024
-    except (OSError, IndexError):
+    except OSError, IndexError:
         raise psutil.NoSuchProcess(pid) from None

@@ -4,8 +4,6 @@ A process imports the release's packages if it starts in their folder. The relea
 always today's. As a program, this module makes a cluster's files in the format of the packages that it imports.
 """
 
-from __future__ import annotations
-
 import compileall
 import json
 import subprocess

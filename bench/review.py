@@ -5,8 +5,6 @@ is 1 if a review takes two seconds or more on a site with a console, which has a
 It needs no cluster: python -m bench.review
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import sys

@@ -5,8 +5,6 @@ compared with the baselines just before and after it. A round is a fixed number 
 same work on the same state.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence

@@ -3,8 +3,6 @@
 The rules have every kind of condition, and only the last one matches.
 """
 
-from __future__ import annotations
-
 from contextlib import AsyncExitStack
 
 from bench.cluster_under_test import ClusterUnderTest

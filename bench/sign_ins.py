@@ -1,7 +1,5 @@
 """Sign-ins at all nodes of a cluster: unary calls with valid codes."""
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Awaitable, Callable, Sequence
 from typing import TYPE_CHECKING

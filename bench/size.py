@@ -8,8 +8,6 @@
 in memory. Only `jobs` needs an idle machine.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json

@@ -3,8 +3,6 @@
 As a program, this module writes them in the format of the release in whose folder it starts; see `released`.
 """
 
-from __future__ import annotations
-
 import gc
 import json
 import os

@@ -5,8 +5,6 @@ Each part starts a site of its own on loopback, and loads it for a fixed time. T
 TOTP, a user types an unanswered code again within its 30 s. An acceptance counts if the gateway still waits for it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import random

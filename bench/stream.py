@@ -1,7 +1,5 @@
 """Sign-ins through the Python client, which sends them on a stream."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 
 from bench.cluster_under_test import CLIENT, ClusterUnderTest

@@ -3,8 +3,6 @@
 Two releases run side by side, and take turns.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncIterator, Iterator, Sequence

@@ -5,8 +5,6 @@ Each new user gets an initial PIN, which needs a slow hash, and an email that wa
 python -m bench.user_changes PROFILE FIRST COUNT    the connector's process: adds people by number
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import sys

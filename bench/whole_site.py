@@ -7,8 +7,6 @@ a program with a tenth as many of its own. The off-site storage is a real SFTP s
 in this process, so their times lack the interpreter's start.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import io

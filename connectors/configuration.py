@@ -8,7 +8,7 @@ import ssl
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Annotated, Literal, TypeVar
+from typing import Annotated, Literal
 
 import msgspec
 from msgspec import Meta, Struct
@@ -39,10 +39,7 @@ class ConnectorOptions(Struct, frozen=True, forbid_unknown_fields=True, kw_only=
     log_level: Literal["debug", "info", "warning", "error"] = "info"
 
 
-Options = TypeVar("Options", bound=Struct)
-
-
-def load_options(path: Path, kind: type[Options], manual: str) -> Options:
+def load_options[Options: Struct](path: Path, kind: type[Options], manual: str) -> Options:
     """Read and check the options in a file. `manual` is their page in the docs. Raises ConfigurationError."""
     try:
         return msgspec.convert(options_in(path, FILE_BYTES_MAX), kind, strict=True)

@@ -31,7 +31,7 @@ Work = Callable[[errands.Errand, Report], Awaitable[None]]
 class Jobs(Leases, Protocol):
     """The methods of `InternalClient` that are used here."""
 
-    def attend(self, lease: HeldLease) -> AsyncGenerator[errands.Errand, None]: ...
+    def attend(self, lease: HeldLease) -> AsyncGenerator[errands.Errand]: ...
 
     async def put_connector(self, lease: HeldLease, memory: bytes) -> None: ...
 
@@ -79,7 +79,7 @@ async def serve_jobs(
                         if job.lease_free:
                             return
                 await asyncio.sleep(POLL_S)
-        except (TimeoutError, WatchwordError):
+        except TimeoutError, WatchwordError:
             await asyncio.sleep(RECONNECT_S)
 
     async def stay_connected() -> None:

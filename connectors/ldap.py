@@ -228,7 +228,7 @@ async def open_connection(
         tls = _tls(ca_file) if encrypts else None
     except ValueError:
         raise ServerFailed("this is not a URL like ldaps://dc-1.corp.example") from None
-    except (ConfigurationError, OSError):
+    except ConfigurationError, OSError:
         raise ServerFailed("ca_file can no longer be used") from None
     deadline = asyncio.get_running_loop().time() + timeout_s
     plain = await open_socket(host, port, timeout_s, has_tls=encrypts)
@@ -308,7 +308,7 @@ def _modify_result(data: bytes) -> tuple[int, str] | None:
     except asn1.NotEnougData:
         if len(data) < READ_BYTES:
             return None
-    except (ValueError, LookupError):
+    except ValueError, LookupError:
         pass
     raise ServerFailed("its response is not valid LDAP")
 
@@ -329,6 +329,6 @@ def _policy_error(controls: Sequence[sansldap.LDAPControl]) -> int | None:
             if header.tag.tag_number == 1:
                 return fields.read_integer(header=header)
             fields.skip_value(header)
-    except (ValueError, LookupError, asn1.NotEnougData):
+    except ValueError, LookupError, asn1.NotEnougData:
         raise ServerFailed("its response is not valid LDAP") from None
     return None

@@ -9,7 +9,7 @@ import asyncio
 import time
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from typing import NoReturn, Protocol, TypeVar
+from typing import NoReturn, Protocol
 
 from structlog.typing import FilteringBoundLogger
 
@@ -25,8 +25,7 @@ POLL_S = 5.0  # between attempts to acquire a lease that another connector holds
 HELD = "LEASE_HELD"
 LOST = "LEASE_LOST"
 
-Done = TypeVar("Done")
-Work = Callable[[HeldLease], Awaitable[Done]]
+type Work[Done] = Callable[[HeldLease], Awaitable[Done]]
 
 
 class Leases(Protocol):
@@ -39,7 +38,7 @@ class Leases(Protocol):
     async def release_lease(self, name: str, epoch: int) -> None: ...
 
 
-async def run_under_lease(
+async def run_under_lease[Done](
     client: Leases,
     name: str,
     work: Work[Done],
@@ -68,7 +67,7 @@ async def run_under_lease(
                     await client.renew_lease(name, epoch, ttl_s)
             except FailedPrecondition:
                 return
-            except (Unavailable, TimeoutError):
+            except Unavailable, TimeoutError:
                 wait_s = RETRY_S
             else:
                 until_s = now_s + ttl_s

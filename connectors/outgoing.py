@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from email.utils import parsedate_to_datetime
 from http.cookiejar import CookieJar, DefaultCookiePolicy
 from pathlib import Path
-from typing import Annotated, Any, Final, Generic, Protocol, TypeVar
+from typing import Annotated, Any, Final, Protocol
 from weakref import WeakSet
 
 import httpx
@@ -35,9 +35,6 @@ NO_PROXY: Final = "none"
 # Empty: follow HTTPS_PROXY and NO_PROXY. "none": connect directly. Otherwise the URL of the proxy for all requests.
 Proxy = Annotated[str, Meta(pattern=r"^(none|https?://[A-Za-z0-9._:\[\]-]{1,253}/?)?$")]
 TimeoutS = Annotated[float, Meta(ge=1, le=600)]
-
-Server = TypeVar("Server", bound=Hashable)
-Answer = TypeVar("Answer")
 
 
 class HttpOptions(Protocol):
@@ -105,7 +102,7 @@ def _proxy_of(option: str, name: str = "proxy") -> httpx.Proxy | None:
         if proxy.url.scheme in {"http", "https"} and proxy.url.host and (proxy.url.port or 0) < 65536:
             proxy.ssl_context = client_context() if proxy.url.scheme == "https" else None
             return proxy
-    except (ValueError, httpx.InvalidURL):
+    except ValueError, httpx.InvalidURL:
         pass
     raise ConfigurationError(
         f"{name if option else 'HTTPS_PROXY or ALL_PROXY'} is not the URL of an HTTP proxy",
@@ -211,7 +208,7 @@ class NoServerAnswered(Exception):
     """Every server that was asked has failed. The message names each one with its problem."""
 
 
-class Failover(Generic[Server]):
+class Failover[Server: Hashable]:
     """Equivalent servers, in the order in which to try them. A server that fails goes last, and stays there.
 
     `problems` says what is wrong with each server whose last attempt failed. `str(server)` is shown to operators.
@@ -317,7 +314,7 @@ class Failover(Generic[Server]):
     def _sort(self) -> None:
         self._order.sort(key=lambda each: (each in self.problems, self._took_s.get(each, 0)))
 
-    async def ask(
+    async def ask[Answer](
         self,
         question: Callable[[Server], Awaitable[Answer]],
         timeout_s: float | None,

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from itertools import chain, islice
 from operator import itemgetter
 from types import TracebackType
-from typing import Self, TypeVar, cast
+from typing import Self, cast
 
 import msgpack
 
@@ -44,7 +44,6 @@ _ITEMS_PER_PAUSE = 100
 
 Record = tuple[str, bytes, bytes]  # table, key, packed value
 Pause = Callable[[], None]
-T = TypeVar("T")
 _table_of: Callable[[Record], str] = itemgetter(0)
 
 
@@ -52,12 +51,12 @@ def no_pause() -> None:
     """Do nothing. The `pause` for callers that do not need to yield to other threads."""
 
 
-def iterate_with_pauses(items: Iterable[T], pause: Pause) -> Iterator[T]:
+def iterate_with_pauses[T](items: Iterable[T], pause: Pause) -> Iterator[T]:
     """Yield the items, calling `pause` before every 100th so that other threads can run."""
     return chain.from_iterable(_batches(items, pause, _ITEMS_PER_PAUSE))
 
 
-def _batches(items: Iterable[T], pause: Pause, size: int) -> Iterator[list[T]]:
+def _batches[T](items: Iterable[T], pause: Pause, size: int) -> Iterator[list[T]]:
     items = iter(items)
     while batch := list(islice(items, size)):
         pause()

@@ -12,7 +12,7 @@ import os
 import stat
 from collections.abc import Callable
 from pathlib import Path
-from typing import NamedTuple, Protocol, TypeAlias
+from typing import NamedTuple, Protocol
 
 from datastore.errors import AlreadyExists, InsecurePermissions, InUse, NotAFile, NotFound, StorageFailed
 
@@ -21,7 +21,7 @@ DIRECTORY_MODE = 0o700
 _NO_LINKS = frozenset({errno.EPERM, errno.EOPNOTSUPP, errno.ENOSYS, errno.EMLINK, errno.EINVAL})
 
 # Makes the error for a path, an action such as "read", and the error of the operating system.
-MakeError: TypeAlias = Callable[[str, str, OSError], StorageFailed]
+type MakeError = Callable[[str, str, OSError], StorageFailed]
 
 
 class FileVersion(NamedTuple):
@@ -33,7 +33,7 @@ class FileVersion(NamedTuple):
     size_bytes: int
     modified_ns: int
 
-    def is_same_file(self, other: "FileVersion | None") -> bool:
+    def is_same_file(self, other: FileVersion | None) -> bool:
         return other is not None and (self.device, self.inode) == (other.device, other.inode)
 
 
@@ -257,7 +257,7 @@ class RealFiles:
     def read_version(self, path: str) -> FileVersion | None:
         try:
             return file_version_of(os.stat(path))
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             return None
         except OSError as error:
             raise self._translate_error(path, "stat", error) from error

@@ -11,14 +11,11 @@ import stat
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
-from typing import TypeVar
 
 from datastore.errors import StorageFailed
 
-T = TypeVar("T")
 
-
-def call_in_folder(folder: str | Path, action: Callable[[], T]) -> T:
+def call_in_folder[T](folder: str | Path, action: Callable[[], T]) -> T:
     """Call `action`. If root is refused, call it again as the owner of the folder."""
     try:
         return action()
@@ -32,7 +29,7 @@ def call_in_folder(folder: str | Path, action: Callable[[], T]) -> T:
     return call_as_owner(folder_status, action)
 
 
-def call_as_owner(status: os.stat_result, action: Callable[[], T]) -> T:
+def call_as_owner[T](status: os.stat_result, action: Callable[[], T]) -> T:
     """Call `action` with the rights of a file's owner, who also owns what it creates. Only root's rights change."""
     libc = ctypes.CDLL(None)
     previous_group = libc.setfsgid(status.st_gid)
@@ -44,7 +41,7 @@ def call_as_owner(status: os.stat_result, action: Callable[[], T]) -> T:
         libc.setfsgid(previous_group)
 
 
-def call_as_folder_owner(path: str | Path, action: Callable[[str], T]) -> T:
+def call_as_folder_owner[T](path: str | Path, action: Callable[[str], T]) -> T:
     """Apply a function such as `os.stat` to a file, as `call_in_folder` does for the folder that holds it."""
     return call_in_folder(os.path.dirname(os.path.abspath(path)), lambda: action(str(path)))
 

@@ -12,7 +12,6 @@ import hashlib
 import struct
 from contextlib import closing
 from dataclasses import dataclass, replace
-from typing import TypeVar
 
 import msgpack
 
@@ -29,7 +28,6 @@ HEADER_BYTES_MAX = 64 * 1024
 SALT_BYTES = 32
 CHECKSUM_BYTES = 32
 KEY_ID_CHARACTERS_MAX = 64
-T = TypeVar("T")
 # msgpack allocates memory for an array's stated length before it reads the elements. These limits keep that small.
 # The longest map is in a data file's closing record, with one count for each table.
 UNPACK_LIMITS = {"max_array_len": 512, "max_map_len": 512, "max_ext_len": 0}
@@ -178,7 +176,7 @@ def _decode_body(path: str, raw: bytes) -> Header:
         raise Damaged(path, _PREFIX.size, "the header's fields cannot be read") from error
 
 
-def _require_type(kind: type[T], value: object) -> T:
+def _require_type[T](kind: type[T], value: object) -> T:
     if not isinstance(value, kind):
         raise TypeError(kind.__name__)
     return value

@@ -100,7 +100,7 @@ class Journal:
         base_term: int,
         limits: JournalLimits = DEFAULT_LIMITS,
         schema: int = SCHEMA,
-    ) -> "Journal":
+    ) -> Journal:
         """Creates the journal of a new member. Its log begins after the entry (base_index, base_term).
 
         It is durable on return.
@@ -129,7 +129,7 @@ class Journal:
         keys: KeyRing,
         random: Random,
         limits: JournalLimits = DEFAULT_LIMITS,
-    ) -> "Journal":
+    ) -> Journal:
         """Reads and verifies the whole journal. New records will go into a new segment, with the last one's schema.
 
         Raises JournalLost, Damaged, WrongKey, NewerFormat, ForeignFile, InsecurePermissions, InUse or StorageFailed.

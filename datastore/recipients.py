@@ -57,7 +57,7 @@ class Recipient:
     key: bytes
 
     @classmethod
-    def from_key(cls, key: bytes) -> "Recipient":
+    def from_key(cls, key: bytes) -> Recipient:
         assert len(key) == KEY_BYTES, "an X25519 public key has 32 bytes"
         return cls(f"{PREFIX}:{derive(key, b'', _ID_LABEL, KEY_ID_BYTES).hex()}", key)
 
@@ -80,7 +80,7 @@ class RecoveryKey:
     key: bytes = field(repr=False)
 
     @classmethod
-    def from_key(cls, key: bytes) -> "RecoveryKey":
+    def from_key(cls, key: bytes) -> RecoveryKey:
         assert len(key) == KEY_BYTES, "an X25519 private key has 32 bytes"
         return cls(Recipient.from_key(X25519PrivateKey.from_private_bytes(key).public_key().public_bytes_raw()), key)
 
@@ -102,7 +102,7 @@ class RecoveryKey:
             )
             cipher = AESGCM(derive(shared, ephemeral + self.recipient.key, _LABEL))
             return DataKey(wrapped.key_id, cipher.decrypt(nonce, ciphertext, _wrap_context(self.id, wrapped.key_id)))
-        except (ValueError, InvalidTag):  # ValueError: the ephemeral key is a point of low order
+        except ValueError, InvalidTag:  # ValueError: the ephemeral key is a point of low order
             return None
 
 
@@ -120,7 +120,7 @@ class SealingKeys:
     def wrap_active_key(self, random: Random) -> tuple[WrappedKey, ...]:
         return tuple(recipient.wrap(self.active, random) for recipient in self.recipients)
 
-    def keys_for_new_file(self, random: Random) -> "SealingKeys":
+    def keys_for_new_file(self, random: Random) -> SealingKeys:
         return SealingKeys(new_data_key(random), self.recipients)
 
 

@@ -36,11 +36,11 @@ class KeyEncryptionKey:
     key: bytes = field(repr=False)
 
     @classmethod
-    def from_key(cls, key: bytes) -> "KeyEncryptionKey":
+    def from_key(cls, key: bytes) -> KeyEncryptionKey:
         assert len(key) == KEY_BYTES, "a key-encryption key has 32 bytes"
         return cls(derive(key, b"", b"watchword/kek-id/1", KEY_ID_BYTES).hex(), key)
 
-    def unwrap(self, wrapped: "WrappedKey") -> "DataKey | None":
+    def unwrap(self, wrapped: WrappedKey) -> DataKey | None:
         """Unwrap a data key. Returns None if it was not wrapped with this key."""
         return unwrap(self, wrapped)
 
@@ -131,7 +131,7 @@ class SealingKeySource(Protocol):
     def wrap_active_key(self, random: Random) -> tuple[WrappedKey, ...]:
         """The active data key, wrapped for every key that may open the file."""
 
-    def keys_for_new_file(self, random: Random) -> "SealingKeySource":
+    def keys_for_new_file(self, random: Random) -> SealingKeySource:
         """The keys for one file. A recipient learns its data key, so no other file may have that key."""
 
 
@@ -151,7 +151,7 @@ class KeyRing:
     recipients: tuple[KeyWrapper, ...] = ()
 
     @classmethod
-    def generate(cls, kek: KeyEncryptionKey, random: Random) -> "KeyRing":
+    def generate(cls, kek: KeyEncryptionKey, random: Random) -> KeyRing:
         """A ring with a new data key."""
         return cls(kek, new_data_key(random))
 
@@ -177,5 +177,5 @@ class KeyRing:
         for_keks = tuple(wrap(kek, self.active, random) for kek in self.wrapping)
         return for_keks + tuple(recipient.wrap(self.active, random) for recipient in self.recipients)
 
-    def keys_for_new_file(self, random: Random) -> "KeyRing":
+    def keys_for_new_file(self, random: Random) -> KeyRing:
         return replace(self, active=new_data_key(random, self.active.number)) if self.recipients else self

@@ -3,8 +3,6 @@
 DIR/agent has its files (`agent.directory`), and one log for the agent and its services.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shutil

@@ -7,8 +7,6 @@ DIR/company/recovery.key   the recovery key, which opens the backups too; in pro
 The site keeps these tables, so once DIR/company exists, `watchword up` runs this program with any options.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import time

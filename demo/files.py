@@ -11,8 +11,6 @@ DIR/agent/             the agent, which runs the services of the site file: agen
 DIR/company/           the backups of the demo, their recovery key, and the log of its directory
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """`watchword up --web`: a simulated mail server. It stores messages in DIR/mail/box, and `/mailbox` shows them."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Sequence
@@ -91,7 +89,7 @@ class MailServer:
                         await say("250 fine")
                     case _:
                         await say("502 not known here")
-        except (ConnectionError, ValueError):  # ValueError: a line that is too long
+        except ConnectionError, ValueError:  # ValueError: a line that is too long
             pass
         finally:
             writer.close()

@@ -3,8 +3,6 @@
 With `--web`, some users also have simulated Watchword apps. Calls, text messages and approval requests are printed.
 """
 
-from __future__ import annotations
-
 import asyncio
 import multiprocessing
 import os

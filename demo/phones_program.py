@@ -45,7 +45,7 @@ READINGS: Final = 3
 
 
 async def run(
-    place: DevelopmentDirectory, demo: "Demo | None", ready: Callable[[], None], tell: Callable[[str], None]
+    place: DevelopmentDirectory, demo: Demo | None, ready: Callable[[], None], tell: Callable[[str], None]
 ) -> int:
     """Run until SIGTERM. `tell` receives a line of text for each call, text message and approval request."""
 
@@ -86,7 +86,7 @@ async def run(
     raise AssertionError("it runs until it is canceled")
 
 
-async def _serve_demo(demo: "Demo | None", client: InternalClient, handset: Handset) -> None:
+async def _serve_demo(demo: Demo | None, client: InternalClient, handset: Handset) -> None:
     """Run until canceled, with or without a demo."""
     if demo is not None:
         from demo.tour.server import serve

@@ -1,7 +1,5 @@
 """A program that runs in its own process alongside the nodes of a development cluster."""
 
-from __future__ import annotations
-
 import asyncio
 import ctypes
 import os

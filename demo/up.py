@@ -1,7 +1,5 @@
 """`watchword up`: a development cluster on loopback, of real processes with real certificates and files."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import ipaddress

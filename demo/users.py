@@ -3,8 +3,6 @@
 DIR/web/apps.json has the secrets of their authenticator apps. The page /mailbox shows the codes.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from typing import Final

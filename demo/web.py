@@ -13,8 +13,6 @@ The pages have two names with one certificate: `https://127.0.0.1:PORT`, the `ba
 `https://localhost:PORT`, to which browsers are redirected from there, since passkeys need a host name.
 """
 
-from __future__ import annotations
-
 import os
 import shlex
 import ssl

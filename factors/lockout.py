@@ -123,7 +123,7 @@ class Streak(NamedTuple):
             return False
         return not after_password or not self.with_password_exemption().spares_passwords
 
-    def with_password_exemption(self) -> "Streak":
+    def with_password_exemption(self) -> Streak:
         """Return a copy that records whether users who give the right password are exempt from the long lock.
 
         The exemption holds until the next failure.

@@ -43,7 +43,7 @@ def clean_commit(root: Path) -> str | None:
     command = ["git", "--no-optional-locks", "status", "--porcelain=v2", "--branch", "--untracked-files=normal"]
     try:
         lines = subprocess.check_output(command, cwd=root, stderr=subprocess.DEVNULL, text=True).splitlines()
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         return None
     if any(not line.startswith("#") for line in lines):
         return None

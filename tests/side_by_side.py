@@ -70,7 +70,7 @@ class Copy:
     second one interrupts its cleanup.
     """
 
-    def __init__(self, session: pytest.Session, number: int, directory: str, others: Iterable["Copy"]) -> None:
+    def __init__(self, session: pytest.Session, number: int, directory: str, others: Iterable[Copy]) -> None:
         self.number = number
         self.given: list[int] = []  # the test that it runs, and the next one
         self.connection, own = Pipe()
@@ -145,7 +145,7 @@ def run_copy(session: pytest.Session, connection: Connection, number: int, direc
             config.hook.pytest_runtest_protocol(item=item, nextitem=next_item)
             connection.send_bytes(b"done")
             test = following
-    except (EOFError, ConnectionError):
+    except EOFError, ConnectionError:
         pass  # the original has ended the run
     finally:
         try:

@@ -1,7 +1,5 @@
 """docs/metrics.md and docs/alerts.yml name the metrics that a node exports, and Prometheus accepts the rules."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from pathlib import Path

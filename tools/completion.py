@@ -20,7 +20,7 @@ _PLAIN = re.compile(r"\w[\w.@+-]*")
 
 
 def user_names(context: typer.Context, incomplete: str) -> list[str]:
-    async def list_user_names(client: "InternalClient") -> list[str]:
+    async def list_user_names(client: InternalClient) -> list[str]:
         return [each.user_id for each in (await client.list_users(prefix=incomplete, page_size=NAMES_MAX)).users]
 
     return _from_cluster(context, list_user_names)
@@ -31,7 +31,7 @@ def application_names(context: typer.Context, incomplete: str) -> list[str]:
     return sorted(name for name in names if name.startswith(incomplete))
 
 
-def _from_cluster(context: typer.Context, ask: "Callable[[InternalClient], Awaitable[Iterable[str]]]") -> list[str]:
+def _from_cluster(context: typer.Context, ask: Callable[[InternalClient], Awaitable[Iterable[str]]]) -> list[str]:
     """Return the names that `ask` finds, or none if the cluster does not answer at once."""
     import asyncio
 

@@ -103,7 +103,7 @@ async def syslog(_session: Session, config: ConfigOption) -> ExitCode:
     return await run_until_stopped(configuration.options.log_level, lambda log: run(configuration, log))
 
 
-async def run_until_stopped(log_level: str, work: Callable[["FilteringBoundLogger"], Awaitable[object]]) -> ExitCode:
+async def run_until_stopped(log_level: str, work: Callable[[FilteringBoundLogger], Awaitable[object]]) -> ExitCode:
     """Run `work`, which does not end by itself, and cancel it on SIGTERM or SIGINT."""
     import asyncio
     import os

@@ -43,7 +43,7 @@ KekOption = Annotated[
 ]
 
 
-def required_keys(session: Session, given: Sequence[Path] | None) -> "OpeningKeys":
+def required_keys(session: Session, given: Sequence[Path] | None) -> OpeningKeys:
     """Load the keys from the first available source.
 
     Raises:
@@ -59,7 +59,7 @@ def required_keys(session: Session, given: Sequence[Path] | None) -> "OpeningKey
     return keys
 
 
-def found_keys(session: Session, given: Sequence[Path] | None) -> "OpeningKeys | None":
+def found_keys(session: Session, given: Sequence[Path] | None) -> OpeningKeys | None:
     """Like `required_keys`, but return None if there is no source."""
     from datastore.recipients import OpeningKeys
 
@@ -88,7 +88,7 @@ def sources(given: Sequence[Path] | None, environment: Mapping[str, str], sessio
     return [kek_file] if kek_file is not None else []
 
 
-def _load(path: Path) -> "KeyEncryptionKey | RecoveryKey":
+def _load(path: Path) -> KeyEncryptionKey | RecoveryKey:
     from datastore.errors import DatastoreError
     from datastore.files import RealFiles, read_file
     from datastore.keys import load_kek, parse_kek

@@ -80,7 +80,7 @@ def _transferred_bytes(thread_id: int) -> int | None:
     try:
         counts = dict(line.split(":") for line in Path(f"/proc/self/task/{thread_id}/io").read_text().splitlines())
         return int(counts["rchar"]) + int(counts["wchar"])
-    except (OSError, KeyError, ValueError):
+    except OSError, KeyError, ValueError:
         return None
 
 

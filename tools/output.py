@@ -207,7 +207,7 @@ def terminal_width(stream: TextIO) -> int:
         return int(given)
     try:
         return os.get_terminal_size(stream.fileno()).columns or 80
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return 80
 
 

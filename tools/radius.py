@@ -96,7 +96,7 @@ def serve(config: Path, output: Output, *, check: bool) -> int:
     return ExitCode.OK
 
 
-async def check_role(profile: "Profile", *, looks_up: bool, exempts: bool) -> None:
+async def check_role(profile: Profile, *, looks_up: bool, exempts: bool) -> None:
     """Raises ConfigurationError if the cluster refuses the calls for users without a token, or for exempt networks."""
     import secrets
     from contextlib import suppress
@@ -123,7 +123,7 @@ async def check_role(profile: "Profile", *, looks_up: bool, exempts: bool) -> No
 
 
 async def run_until_stopped(
-    run: "Callable[[asyncio.Event, Callable[[], object]], Awaitable[None]]", log: "FilteringBoundLogger"
+    run: Callable[[asyncio.Event, Callable[[], object]], Awaitable[None]], log: FilteringBoundLogger
 ) -> None:
     """Run a server and report its state to systemd.
 

@@ -31,7 +31,7 @@ ApplicationOption = Annotated[
 ]
 
 
-def roles_of(names: Sequence[StrEnum] | None, application: str | None) -> "list[Role.ValueType]":
+def roles_of(names: Sequence[StrEnum] | None, application: str | None) -> list[Role.ValueType]:
     """Raises InvalidArgument unless exactly one of the two options is given."""
     from watchword.errors import InvalidArgument
     from watchword.v1.administration_pb2 import ROLE_PROGRAM, Role
@@ -47,7 +47,7 @@ def scope_of(groups: list[str] | None) -> list[str]:
     return [name.strip() for each in groups or () for name in each.split(";")]
 
 
-async def warn_of_groups(client: "Client", groups: Sequence[str], note: Callable[[str], None]) -> None:
+async def warn_of_groups(client: Client, groups: Sequence[str], note: Callable[[str], None]) -> None:
     """Call it before the change. A group that exists nowhere is no error, since a script may create it later."""
     from watchword.errors import InvalidArgument
 

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from glob import escape, glob
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Final, TypeVar
+from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Final
 
 import typer
 from typer.core import TyperCommand, TyperGroup, TyperOption
@@ -26,8 +26,6 @@ if TYPE_CHECKING:
 PROFILE_VARIABLE = "WATCHWORD_PROFILE"
 PROFILE_DEFAULT = Path(".watchword/client.toml")
 HELP_OPTIONS: Final = ["-h", "--help"]
-
-Function = TypeVar("Function", bound=Callable[..., Any])
 
 
 _TyperFormatter: Any = typer.Context.formatter_class
@@ -140,7 +138,7 @@ class Common:
     as_json: bool = False
     verbose: bool = False
 
-    def then(self, profile: Path | None, as_json: bool, verbose: bool) -> "Common":
+    def then(self, profile: Path | None, as_json: bool, verbose: bool) -> Common:
         """Merge in the options of the next subcommand. The last profile wins."""
         return Common(profile or self.profile, as_json or self.as_json, verbose or self.verbose)
 
@@ -187,7 +185,7 @@ class Session:
         """The arguments for another process of this program, with the profile that this command was given."""
         return [*words, *(("--profile", str(self._profile)) if self._profile else ())]
 
-    def client(self, *, endpoint: str | None = None, timeout_s: float | None = None) -> "InternalClient":
+    def client(self, *, endpoint: str | None = None, timeout_s: float | None = None) -> InternalClient:
         from tools.retrying import Retrying
         from watchword.client import TIMEOUT_S
         from watchword.internal_client import InternalClient
@@ -199,7 +197,7 @@ class Session:
         )
 
 
-def _needs_repair(host: "Host") -> bool:
+def _needs_repair(host: Host) -> bool:
     """Whether the profile needs a repair. Checking first spares most commands the import of a node's code."""
     from watchword.credentials import load_credentials
 
@@ -277,7 +275,7 @@ def begin_group(context: typer.Context, profile: Path | None, as_json: bool, ver
         print(context.get_help())
 
 
-def command(
+def command[Function: Callable[..., Any]](
     app: typer.Typer,
     name: str,
     *,

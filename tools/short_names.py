@@ -21,7 +21,7 @@ NOT_LOOKED_UP: Final = "warning: short names could not be looked up, so this ans
 
 
 def complete_names(
-    names: Sequence[str], use: ShortNames, connect: Callable[..., "Client"], output: Output
+    names: Sequence[str], use: ShortNames, connect: Callable[..., Client], output: Output
 ) -> list[str] | None:
     """Replace each short name with its user's full name. None if the cluster can't tell. Raises NotFound."""
     short = [each for each in dict.fromkeys(names) if each not in ("", STANDARD_INPUT) and bare_name(each) == each]

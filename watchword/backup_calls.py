@@ -6,8 +6,9 @@ from typing import TYPE_CHECKING
 
 import grpc
 import grpc.aio
+from google.protobuf.message import Message
 
-from watchword.calls import Calls, Request, Response
+from watchword.calls import Calls
 from watchword.v1 import backup_pb2 as backup
 
 if TYPE_CHECKING:
@@ -27,7 +28,7 @@ class BackupCalls(Calls):
         request_id: str | None = None,
         needs_confirmation: bool = False,
         skip_check: bool = False,
-    ) -> AsyncGenerator[backup.CreateBackupResponse, None]:
+    ) -> AsyncGenerator[backup.CreateBackupResponse]:
         """Back up the cluster. Yields progress reports, a description, the bytes of the backup, and an end message.
 
         The first available node makes the backup. proto/watchword/v1/backup.proto describes the messages. The call has
@@ -50,7 +51,7 @@ class BackupCalls(Calls):
 
     async def export_tokens(
         self, recipients: Sequence[str], *, application: str = "", request_id: str | None = None
-    ) -> AsyncGenerator[backup.ExportTokensResponse, None]:
+    ) -> AsyncGenerator[backup.ExportTokensResponse]:
         """Export all active tokens. Yields a file that only the recipients can decrypt, then an end message.
 
         With `application`, they are those of the users that this program owns, instead of the site's.
@@ -62,9 +63,9 @@ class BackupCalls(Calls):
             async for response in responses:
                 yield response
 
-    def _open_stream(
-        self, method: "Callable[[Stubs], grpc.aio.UnaryStreamMultiCallable[Request, Response]]", request: Request
-    ) -> aclosing[AsyncGenerator[Response, None]]:
+    def _open_stream[Request: Message, Response: Message](
+        self, method: Callable[[Stubs], grpc.aio.UnaryStreamMultiCallable[Request, Response]], request: Request
+    ) -> aclosing[AsyncGenerator[Response]]:
         return aclosing(
             self._read_stream(
                 lambda stubs: method(stubs)(request, metadata=self._incarnations.report), self._timeout_s, SILENCE_S_MAX

@@ -11,7 +11,7 @@ import threading
 from collections.abc import Callable, Coroutine, Sequence
 from concurrent.futures import CancelledError
 from types import TracebackType
-from typing import Any, Concatenate, ParamSpec, Self, TypeVar
+from typing import Any, Concatenate, Self
 
 from watchword import runtime
 from watchword.access import AccessContext
@@ -22,17 +22,14 @@ from watchword.errors import Unavailable, WatchwordError
 from watchword.profile import Profile
 from watchword.verification import Verification
 
-P = ParamSpec("P")
-R = TypeVar("R")
 
-
-def _make_blocking(
+def _make_blocking[**P, R](
     method: Callable[Concatenate[Client, P], Coroutine[Any, Any, R]],
-) -> Callable[Concatenate["BlockingClient", P], R]:
+) -> Callable[Concatenate[BlockingClient, P], R]:
     """Turn a method of `Client` into the blocking method of the same name and signature."""
 
     @functools.wraps(method)
-    def call(self: "BlockingClient", /, *args: P.args, **kwargs: P.kwargs) -> R:
+    def call(self: BlockingClient, /, *args: P.args, **kwargs: P.kwargs) -> R:
         return self.run(method(self.client, *args, **kwargs))
 
     return call
@@ -101,7 +98,7 @@ class BlockingClient:
             raise runtime.forked()
         return loop
 
-    def run(self, coroutine: Coroutine[Any, Any, R]) -> R:
+    def run[R](self, coroutine: Coroutine[Any, Any, R]) -> R:
         """Wait for a coroutine that runs in the client's loop."""
         try:
             self._check_process()
@@ -123,7 +120,7 @@ class BlockingClient:
             task.cancel()
         await asyncio.gather(*others, return_exceptions=True)
 
-    def stream(self, *, in_flight_max: int = IN_FLIGHT_MAX) -> "BlockingVerifier":
+    def stream(self, *, in_flight_max: int = IN_FLIGHT_MAX) -> BlockingVerifier:
         """A verifier for many threads that sign users in at the same time; see `Client.stream`."""
         return BlockingVerifier(self, self.client.stream(in_flight_max=in_flight_max))
 

@@ -10,7 +10,7 @@ from contextlib import suppress
 from contextvars import Context
 from dataclasses import dataclass
 from itertools import count, islice
-from typing import Any, Final, TypeAlias, cast
+from typing import Any, Final, cast
 from weakref import WeakSet
 
 import grpc
@@ -45,7 +45,7 @@ BATCH_CALLS_MAX: Final = 128
 STREAM_S: Final = 60.0
 REFUSED_S: Final = 10.0  # after a node has refused a stream, it gets single calls for this long
 
-Outcome: TypeAlias = CallResult | grpc.aio.AioRpcError | None  # None: the stream did not open
+type Outcome = CallResult | grpc.aio.AioRpcError | None  # None: the stream did not open
 
 
 class SharingChannel:
@@ -124,7 +124,7 @@ class SharingChannel:
                 await asyncio.wait(readers)
             await self._channel.close()
 
-    def _get_stream(self, now: float) -> "_Stream | None":
+    def _get_stream(self, now: float) -> _Stream | None:
         """Return the stream for a new call, which this opens if necessary. None if the node has lately refused one."""
         if self._streams and now < self._streams[-1].refused_until:
             return None
@@ -146,7 +146,7 @@ class _PendingCall:
 class _Stream:
     """One stream. A retired stream takes no more calls, and ends with the last of those that it has."""
 
-    def __init__(self, call: "grpc.aio.StreamStreamCall[CallBatch, CallResults]") -> None:
+    def __init__(self, call: grpc.aio.StreamStreamCall[CallBatch, CallResults]) -> None:
         self.metadata: tuple[tuple[str, str | bytes], ...] = ()
         self.is_retired = False
         self.refused_until = 0.0

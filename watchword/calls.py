@@ -1,7 +1,7 @@
 """The base class of the mixins that make up `watchword.client.Client`."""
 
 from collections.abc import AsyncGenerator, Callable, Iterator
-from typing import TypeVar, cast
+from typing import cast
 
 import grpc
 import grpc.aio
@@ -35,9 +35,6 @@ TIMEOUT_S_MAX = 30.0  # the cluster remembers request ids for 60 s, so a retry w
 # A node compares a new PIN with earlier ones by slow hashes. On a busy node that takes seconds, and after a failover
 # the next node would have to start over.
 PINS_S_MAX = 5.0
-
-Request = TypeVar("Request", bound=Message)
-Response = TypeVar("Response", bound=Message)
 
 
 class Stubs:
@@ -78,21 +75,21 @@ class Calls:
     def _metadata(self) -> tuple[tuple[str, str | bytes], ...]:
         return self._acting_for + self._incarnations.report
 
-    async def _call(
+    async def _call[Request: Message, Response: Message](
         self,
-        method: Callable[[Stubs], "grpc.aio.UnaryUnaryMultiCallable[Request, Response]"],
+        method: Callable[[Stubs], grpc.aio.UnaryUnaryMultiCallable[Request, Response]],
         request: Request,
         timeout_s: float | None = None,
         attempt_s_max: float | None = None,
     ) -> Response:
         raise NotImplementedError
 
-    def _read_stream(
+    def _read_stream[Request: Message, Response: Message](
         self,
-        begin: Callable[[Stubs], "grpc.aio.UnaryStreamCall[Request, Response]"],
+        begin: Callable[[Stubs], grpc.aio.UnaryStreamCall[Request, Response]],
         open_s: float,
         silence_s: float | None = None,
-    ) -> AsyncGenerator[Response, None]:
+    ) -> AsyncGenerator[Response]:
         raise NotImplementedError
 
     def _endpoints_in_order(self) -> Iterator[tuple[str, Stubs]]:

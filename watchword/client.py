@@ -17,7 +17,7 @@ from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, 
 from contextlib import asynccontextmanager, suppress
 from datetime import UTC, datetime
 from types import TracebackType
-from typing import NamedTuple, Self, TypeVar, cast
+from typing import NamedTuple, Self, cast
 
 import grpc
 import grpc.aio
@@ -91,10 +91,6 @@ HEDGED = frozenset(
 )
 
 _RANDOM = secrets.SystemRandom()
-
-Answer = TypeVar("Answer")
-Request = TypeVar("Request", bound=Message)
-Response = TypeVar("Response", bound=Message)
 
 
 class _UndecidedAttempt(NamedTuple):
@@ -496,9 +492,9 @@ class Client(
 
     # One call
 
-    async def _call(
+    async def _call[Request: Message, Response: Message](
         self,
-        method: Callable[["Stubs"], grpc.aio.UnaryUnaryMultiCallable[Request, Response]],
+        method: Callable[[Stubs], grpc.aio.UnaryUnaryMultiCallable[Request, Response]],
         request: Request,
         timeout_s: float | None = None,
         attempt_s_max: float | None = None,
@@ -528,19 +524,19 @@ class Client(
             at_leader=not (isinstance(request, challenges_pb2.BeginRequest) and request.pin),
         )
 
-    async def _read_stream(
+    async def _read_stream[Request: Message, Response: Message](
         self,
         begin: Callable[[Stubs], grpc.aio.UnaryStreamCall[Request, Response]],
         open_s: float,
         silence_s: float | None = None,
-    ) -> AsyncGenerator[Response, None]:
+    ) -> AsyncGenerator[Response]:
         """Yield the messages of the first node that sends any. Nothing is retried after the first one.
 
         A node has `open_s` to accept the call, and `silence_s` for each message. One attempt may thus outlast the
         client's timeout, so each endpoint is asked regardless, and a single one twice: it may be a load balancer.
         """
 
-        async def read(stubs: Stubs) -> AsyncGenerator[Response, None]:
+        async def read(stubs: Stubs) -> AsyncGenerator[Response]:
             call = begin(stubs)
             try:
                 async with _silence_timeout(open_s):
@@ -558,7 +554,7 @@ class Client(
             finally:
                 call.cancel()
 
-        async def ask(stubs: Stubs, _: float) -> tuple[Stubs, AsyncGenerator[Response, None], Response | None]:
+        async def ask(stubs: Stubs, _: float) -> tuple[Stubs, AsyncGenerator[Response], Response | None]:
             messages = read(stubs)
             return stubs, messages, await anext(messages, None)
 
@@ -580,7 +576,7 @@ class Client(
         finally:
             await rest.aclose()
 
-    async def _ask_until_decided(
+    async def _ask_until_decided[Answer](
         self,
         ask: Callable[[Stubs, float], Awaitable[Answer]],
         policy: FailoverPolicy,
@@ -650,7 +646,7 @@ class Client(
             self._nearness.failed(first)
         self._budget.answered()
 
-    async def _make_attempt(
+    async def _make_attempt[Answer](
         self,
         ask: Callable[[Stubs, float], Awaitable[Answer]],
         endpoints: Sequence[str],

@@ -5,7 +5,7 @@ import copy
 from collections import Counter
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import grpc.aio
 
@@ -19,7 +19,6 @@ OTHER_REPORT_S: Final = 5.0  # a node may read for two seconds, and a command ha
 PAGE_ROWS: Final = 100  # unless the request has a size
 _Search = console.ListSignInsRequest | console.ListChangesRequest | console.GetReportRequest
 _AnyPage = console.ListSignInsResponse | console.ListChangesResponse | console.GetReportResponse
-_Page = TypeVar("_Page", console.ListSignInsResponse, console.ListChangesResponse, console.GetReportResponse)
 
 
 class ConsoleCalls(Calls):
@@ -33,7 +32,9 @@ class ConsoleCalls(Calls):
         page = await self._call(lambda stubs: stubs.console.ListSignIns, request)
         return await self._choose_most_complete(page, lambda stubs: stubs.console.ListSignIns, request)
 
-    async def _choose_most_complete(self, page: _Page, method: Callable[[Stubs], Any], request: _Search) -> _Page:
+    async def _choose_most_complete[
+        Page: (console.ListSignInsResponse, console.ListChangesResponse, console.GetReportResponse)
+    ](self, page: Page, method: Callable[[Stubs], Any], request: _Search) -> Page:
         """If a page has gaps, ask all nodes once, and return the page that lacks the least time.
 
         If that has gaps too, and the whole result fits on one page, it also gets the rows that only other nodes have.
@@ -42,10 +43,10 @@ class ConsoleCalls(Calls):
             return page
         timeout_s = OTHER_REPORT_S if isinstance(request, console.GetReportRequest) else OTHER_NODE_S
 
-        async def ask(endpoint: str, stubs: Stubs) -> _Page:
+        async def ask(endpoint: str, stubs: Stubs) -> Page:
             with suppress(grpc.aio.AioRpcError, errors.OlderIncarnation):
                 call = method(stubs)(request, timeout=timeout_s, metadata=self._metadata)
-                other: _Page = await call
+                other: Page = await call
                 self._incarnations.check(await call.trailing_metadata(), endpoint)
                 if other.HasField("coverage") and other.coverage.newest_index >= page.coverage.needed_index:
                     return other
@@ -54,7 +55,7 @@ class ConsoleCalls(Calls):
         others: list[Any] = await asyncio.gather(
             *(ask(endpoint, stubs) for endpoint, stubs in self._endpoints_in_order())
         )
-        pages: list[_Page] = [page, *others]
+        pages: list[Page] = [page, *others]
         best = min(pages, key=_lacking_ms)
         if best.coverage.gaps and not request.page_token and not best.next_page_token:
             _add_missing_rows(best, pages, request.page_size or PAGE_ROWS)

@@ -15,7 +15,7 @@ SILENCE_S = 5.0  # a node sends an empty message every 2 s
 class ErrandCalls(Calls):
     """A part of `InternalClient`. The connector works under the lease "voice", "texts" or "push"."""
 
-    async def attend(self, lease: people.HeldLease) -> AsyncGenerator[errands.Errand, None]:
+    async def attend(self, lease: people.HeldLease) -> AsyncGenerator[errands.Errand]:
         """Yield the jobs for this lease indefinitely. After an error, call it again: open jobs are sent again.
 
         Raises:

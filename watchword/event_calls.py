@@ -12,7 +12,7 @@ READ_S = 600.0
 class EventCalls(Calls):
     """A part of `watchword.client.Client`."""
 
-    async def read_events(self, request: events.ReadEventsRequest) -> AsyncGenerator[events.ReadEventsResponse, None]:
+    async def read_events(self, request: events.ReadEventsRequest) -> AsyncGenerator[events.ReadEventsResponse]:
         """Read events of the first node that answers; proto/watchword/v1/events.proto describes the messages.
 
         If that node stops, or falls behind while it is followed, this raises `Unavailable`. `EventFollower` then goes

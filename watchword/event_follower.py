@@ -25,7 +25,7 @@ RECONNECT_S: Final = 0.2
 class Events(Protocol):
     """The method of `watchword.client.Client` that is used here."""
 
-    def read_events(self, request: ReadEventsRequest) -> AsyncGenerator[ReadEventsResponse, None]: ...
+    def read_events(self, request: ReadEventsRequest) -> AsyncGenerator[ReadEventsResponse]: ...
 
 
 @dataclass(frozen=True, slots=True, order=True)
@@ -75,7 +75,7 @@ class EventFollower:
         self._told_gaps: set[tuple[int, int]] = set()
         self._older_gaps: list[EventGap] = []  # of the current answer; their indexes are below that of `position`
 
-    async def events(self) -> AsyncGenerator[AuditEvent | EventGap, None]:
+    async def events(self) -> AsyncGenerator[AuditEvent | EventGap]:
         """Yield past and new events in order, each once. If the node fails or falls behind, go on at another one.
 
         Raises:
@@ -113,7 +113,7 @@ class EventFollower:
         self.position = position
         return [*self._older_gaps, record] if is_after_restore else [record]
 
-    async def _follow(self) -> AsyncGenerator[AuditEvent | EventGap, None]:
+    async def _follow(self) -> AsyncGenerator[AuditEvent | EventGap]:
         """Yield all records from `position` on, and some earlier ones."""
         while True:
             before = self.position
@@ -135,7 +135,7 @@ class EventFollower:
             if self.position == before:  # a node that lacks the event has answered
                 await asyncio.sleep(RECONNECT_S)
 
-    async def _catch_up(self, until_ms: int) -> AsyncGenerator[AuditEvent | EventGap, None]:
+    async def _catch_up(self, until_ms: int) -> AsyncGenerator[AuditEvent | EventGap]:
         """Yield all records from `position` up to a time, in periods that are short enough for one answer."""
         read_until_ms = self.position.at_ms
         ends_ms = [until_ms]  # of the periods that are left, the next one last
@@ -154,7 +154,7 @@ class EventFollower:
                 yield record
             read_until_ms = ends_ms.pop()
 
-    async def _read(self, request: ReadEventsRequest) -> AsyncGenerator[AuditEvent | EventGap, None]:
+    async def _read(self, request: ReadEventsRequest) -> AsyncGenerator[AuditEvent | EventGap]:
         self._older_gaps = []
         async with aclosing(self._client.read_events(request)) as responses:
             async for response in responses:

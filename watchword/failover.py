@@ -27,7 +27,7 @@ class FailoverPolicy:
         assert 0 < self.attempt_s_min <= self.attempt_s_max
         assert 0 < self.backoff_first_s <= self.backoff_s_max
 
-    def allowing(self, attempt_s: float) -> "FailoverPolicy":
+    def allowing(self, attempt_s: float) -> FailoverPolicy:
         """This policy with at least so much time for each attempt."""
         return replace(self, attempt_s_max=max(self.attempt_s_max, attempt_s))
 

@@ -14,7 +14,7 @@ import tempfile
 import time
 from collections.abc import Iterable
 from pathlib import Path
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 import grpc.aio
 
@@ -28,7 +28,7 @@ KEY = "watchword-incarnation"
 TEXT_BYTES_MAX = 256
 _TEXT = re.compile(r"([1-9][0-9]{0,9})-([0-9a-f]{32})")
 
-Metadata: TypeAlias = "Iterable[tuple[str, str | bytes]] | None"
+type Metadata = Iterable[tuple[str, str | bytes]] | None
 
 
 class Incarnation(NamedTuple):
@@ -40,7 +40,7 @@ class Incarnation(NamedTuple):
     def __str__(self) -> str:
         return f"{self.counter}-{self.id}"
 
-    def refuses(self, node: "Incarnation") -> bool:
+    def refuses(self, node: Incarnation) -> bool:
         """Whether a client that has seen this incarnation must ignore that node."""
         is_rival = node.counter == self.counter and bool(node.id and self.id) and node.id != self.id
         return node.counter < self.counter or is_rival

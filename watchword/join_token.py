@@ -86,7 +86,7 @@ def _unpack_document(packed: bytes) -> Mapping[str, Any]:
     try:
         inflater = zlib.decompressobj()
         document = json.loads(inflater.decompress(packed, _JSON_BYTES_MAX))
-    except (zlib.error, ValueError, RecursionError):
+    except zlib.error, ValueError, RecursionError:
         raise _make_token_error("is damaged") from None
     return document if isinstance(document, dict) else {}
 

@@ -45,7 +45,7 @@ class Profile:
             if isinstance(path := getattr(self, name), str):
                 object.__setattr__(self, name, Path(path))
 
-    def at(self, endpoint: str) -> "Profile":
+    def at(self, endpoint: str) -> Profile:
         """This profile with a single endpoint."""
         return replace(self, endpoints=(checked_endpoint(endpoint),))
 

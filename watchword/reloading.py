@@ -9,14 +9,11 @@ import asyncio
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 from weakref import WeakKeyDictionary
 
 WARN_FROM: Final = timedelta(days=30)
 WARN_EVERY: Final = timedelta(days=1)
-
-Owner = TypeVar("Owner")
-Loaded = TypeVar("Loaded")
 
 
 @dataclass(slots=True)
@@ -34,7 +31,9 @@ _reloads = WeakKeyDictionary()
 _expiries: WeakKeyDictionary[Any, Expiry] = WeakKeyDictionary()
 
 
-def on_reload(owner: Owner, name: str, read: Callable[[], Loaded], use: Callable[[Owner, Loaded], object]) -> None:
+def on_reload[Owner, Loaded](
+    owner: Owner, name: str, read: Callable[[], Loaded], use: Callable[[Owner, Loaded], object]
+) -> None:
     """On each SIGHUP, call `read` in a thread and then `use` in the event loop.
 
     If `read` raises an error, its message is logged under `name`, and the owner keeps what it has.

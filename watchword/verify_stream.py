@@ -5,7 +5,6 @@ import contextlib
 from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import TypeAlias
 
 import grpc
 import grpc.aio
@@ -21,7 +20,7 @@ BATCH_BYTES_MAX = 60 * 1024  # a node accepts messages of up to 64 KiB
 END_S_MAX = 2.0
 WRITE_ERRORS = (grpc.aio.AioRpcError, grpc.aio.InternalError, asyncio.InvalidStateError)  # the stream has ended
 
-Call: TypeAlias = "grpc.aio.StreamStreamCall[VerifyBatch, VerifyResults]"
+type Call = grpc.aio.StreamStreamCall[VerifyBatch, VerifyResults]
 
 
 async def wait_for_change(changed: asyncio.Event, timeout_s: float | None) -> None:
@@ -74,8 +73,8 @@ class VerifyStream:
         attempt_s: float,
         silence_s: float,
         check: Callable[[Metadata], None],
-        on_result: Callable[["VerifyStream", Pending, VerifyResult], None],
-        on_end: Callable[["VerifyStream", Exception | None], None],
+        on_result: Callable[[VerifyStream, Pending, VerifyResult], None],
+        on_end: Callable[[VerifyStream, Exception | None], None],
     ) -> None:
         self.endpoint = endpoint
         self.unanswered: dict[str, Pending] = {}  # by request id, the oldest first

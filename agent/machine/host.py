@@ -259,7 +259,7 @@ class Host:
 
 
 @interruptible()
-def _systemctl(*words: str) -> "subprocess.CompletedProcess[bytes]":
+def _systemctl(*words: str) -> subprocess.CompletedProcess[bytes]:
     command = ["/usr/bin/systemctl", *words]
     try:
         return subprocess.run(command, capture_output=True, check=False, timeout=SYSTEMCTL_S)  # noqa: S603 - our units
@@ -280,7 +280,7 @@ class ContainerHost(Host):
     lock_wait_s = 150.0  # the container holds the lock while it tries to join
 
     @classmethod
-    def of(cls, layout: Layout) -> "ContainerHost":
+    def of(cls, layout: Layout) -> ContainerHost:
         return cls(layout.home, layout.own.port, layout=layout)
 
     @property

@@ -3,8 +3,6 @@
 The service could not read files owned by root.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 from collections.abc import Iterator

@@ -110,5 +110,5 @@ def _creds(data: bytes, *words: str) -> bytes:
     except subprocess.CalledProcessError as error:
         said = error.stderr.decode(errors="replace").strip().rpartition("\n")[2]
         raise TpmFailed(f"systemd-creds: {said[:200]}") from None
-    except (OSError, subprocess.SubprocessError):
+    except OSError, subprocess.SubprocessError:
         raise TpmFailed("systemd-creds is missing, or has not answered") from None

@@ -4,8 +4,6 @@ The node runs as an unprivileged user, and systemd passes it the key-encryption 
 that root creates therefore go to the owner of the parent directory, and refer to the key as the unit does.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

@@ -11,7 +11,7 @@ from datetime import datetime
 from functools import partial
 from http import HTTPStatus
 from pathlib import Path
-from typing import Any, BinaryIO, Final, TypeVar
+from typing import Any, BinaryIO, Final
 from urllib.parse import urlsplit
 
 from botocore.config import Config
@@ -31,7 +31,6 @@ from watchword.pem_files import pem_of
 
 PAGES_MAX: Final = 50_000  # of 1,000 files; three busy machines fill about 520 in a month
 _ATTEMPTS_MIN: Final = 3  # one timeout alone can use up the patience
-T = TypeVar("T")
 _CHUNK_BYTES: Final = 1 << 16  # an interruption loses the incomplete chunk
 
 
@@ -112,7 +111,7 @@ class Bucket:
         with path.open("xb") as file:
             self._request(partial(self._download_rest, stored, version, file), file.tell)
 
-    def _request(self, call: Callable[[], T], progress: Callable[[], int] = lambda: 0) -> T:
+    def _request[T](self, call: Callable[[], T], progress: Callable[[], int] = lambda: 0) -> T:
         return self._patience.repeat(_failures()(call), _ATTEMPTS_MIN, progress)
 
     def _download_rest(self, stored: Stored, version: dict[str, str], file: BinaryIO) -> None:

@@ -4,11 +4,10 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from threading import Event
-from typing import Final, TypeVar
+from typing import Final
 
 from agent.offsite.access import StoreFailed
 
-T = TypeVar("T")
 RESTORE_S: Final = 90.0  # a restore outlasts a restart of the storage, or of a proxy
 PAUSE_S_MIN: Final = 0.1
 PAUSE_S_MAX: Final = 5.0
@@ -22,7 +21,7 @@ class Patience:
     on_wait: Callable[[], None] = lambda: None
     ended: Event = field(default_factory=Event)
 
-    def repeat(self, request: Callable[[], T], attempts_min: int = 1, progress: Callable[[], int] = lambda: 0) -> T:
+    def repeat[T](self, request: Callable[[], T], attempts_min: int = 1, progress: Callable[[], int] = lambda: 0) -> T:
         """A failure counts as the first one again if `progress` is higher than at any failure before it."""
         deadline = None
         pause_s = PAUSE_S_MIN

@@ -88,7 +88,7 @@ class Store:
         shutil.rmtree(self._home, ignore_errors=True)
 
     @cached_property
-    def _bucket(self) -> "Bucket":
+    def _bucket(self) -> Bucket:
         from agent.offsite.bucket import Bucket  # the service that only uploads saves botocore's memory
 
         bucket = Bucket(self._access, self._environment.get("RCLONE_CA_CERT"), self.patience)

@@ -1,7 +1,5 @@
 """Takes a running node through the replacement of the certificate authority."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from typing import Final, NoReturn

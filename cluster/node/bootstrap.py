@@ -4,8 +4,6 @@ Callers create the files in a temporary directory and rename it as the last step
 interrupted bootstrap leaves nothing that looks like a cluster.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass

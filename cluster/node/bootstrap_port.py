@@ -3,8 +3,6 @@
 It is the only port with TLS that accepts unauthenticated requests, so it is open only while the cluster keeps a code.
 """
 
-from __future__ import annotations
-
 import asyncio
 import ssl
 import time
@@ -81,7 +79,7 @@ class BootstrapPort:
         try:
             request = msgspec.json.decode(line, type=Request)
             return msgspec.json.encode(await self._redemption.answer(request))
-        except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+        except msgspec.DecodeError, UnicodeDecodeError, RecursionError:
             error = CallError(ErrorKind.MALFORMED_MESSAGE)
         except CallError as refusal:
             error = refusal

@@ -7,8 +7,6 @@ For a moment after a change of the certificate, it also includes those of the fo
 A full node still serves its connected clients, so this never changes its health.
 """
 
-from __future__ import annotations
-
 import asyncio
 import struct
 from collections import Counter, defaultdict

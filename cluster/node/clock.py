@@ -5,8 +5,6 @@ clock is compared with the monotonic clock. After a jump the node proposes nothi
 majority of the nodes, or an operator confirms that it is right.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Sequence
 

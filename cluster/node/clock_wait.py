@@ -4,8 +4,6 @@ After a power outage all clocks may be wrong alike, so the nodes would agree on 
 then never be taken back.
 """
 
-from __future__ import annotations
-
 import signal
 import sys
 import time

@@ -1,7 +1,5 @@
 """The status of the cluster as this node sees it: for `watchword status`, for health checks and for metrics."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Sequence
 from dataclasses import asdict

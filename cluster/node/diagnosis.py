@@ -4,8 +4,6 @@ Nothing is changed, and the temporary file that measures the disk is removed. Ea
 depend on a failed one are skipped.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import shutil

@@ -1,7 +1,5 @@
 """A node's data directory: the names of its files, and the lock that lets one process use it at a time."""
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import os

@@ -10,8 +10,6 @@
 | 7 | the node was removed from the cluster; don't start it again |
 """
 
-from __future__ import annotations
-
 import errno
 
 from cluster.raft.errors import AnotherProcess, RemovedFromCluster, RolledBack

@@ -1,7 +1,5 @@
 """The files that record a fence in a node's directory, and the words that explain it."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping
 from pathlib import Path
@@ -40,7 +38,7 @@ def read_lifted_fences(directory: Path) -> dict[str, int]:
     """The incarnations whose notices this node ignores: their numbers by their ids."""
     try:
         return msgspec.json.decode((directory / LIFTED).read_bytes(), type=dict[str, int])
-    except (OSError, msgspec.DecodeError):
+    except OSError, msgspec.DecodeError:
         return {}
 
 

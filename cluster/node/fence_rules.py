@@ -1,7 +1,5 @@
 """The decisions of failover and fencing. They are pure, so that nodes, commands and the simulation share them."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from typing import Final, NamedTuple
 

@@ -4,8 +4,6 @@ A fenced node takes no part in its cluster and answers no client. It keeps runni
 and to pass the notice on to members that the new cluster does not know.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

@@ -1,7 +1,5 @@
 """Applies changes of a running node's files: configuration, certificates and keys."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from structlog.typing import FilteringBoundLogger

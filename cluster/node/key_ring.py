@@ -1,7 +1,5 @@
 """Reads a node's key-encryption keys, and chooses the ones to encrypt its files with."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from typing import Protocol
 

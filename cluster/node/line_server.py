@@ -3,8 +3,6 @@
 Anything on the network can connect to the server, so connections, handshakes, bytes and seconds are limited.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import socket
@@ -99,7 +97,7 @@ class LineServer:
             transport.write(await self._answer(request, host) + b"\n")
             async with asyncio.timeout(REQUEST_S):
                 await reader.read(1)  # the client closes the connection when it has the reply
-        except (OSError, TimeoutError, asyncio.IncompleteReadError, asyncio.LimitOverrunError):
+        except OSError, TimeoutError, asyncio.IncompleteReadError, asyncio.LimitOverrunError:
             pass
         finally:
             self._by_host -= Counter([host])
@@ -120,7 +118,7 @@ async def exchange(
             verify(writer.get_extra_info("ssl_object").getpeercert(binary_form=True))
         writer.write(request + b"\n")
         return await reader.readuntil(b"\n")
-    except (asyncio.IncompleteReadError, asyncio.LimitOverrunError):
+    except asyncio.IncompleteReadError, asyncio.LimitOverrunError:
         raise ConnectionResetError("the connection ended without a valid reply") from None
     finally:
         writer.transport.abort()

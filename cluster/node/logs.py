@@ -4,8 +4,6 @@ Secrets must not be passed to the log at all. As a second line of defense, the v
 here. An exception is logged with its type and place only, because its message may contain what a user typed.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import logging
@@ -94,7 +92,7 @@ class LossyStream:
         waiting = select.poll()
         try:
             waiting.register(self._stream, select.POLLOUT)
-        except (OSError, TypeError):  # it is no file
+        except OSError, TypeError:  # it is no file
             return True
         return bool(waiting.poll(0 if self._lost else READER_WAIT_MS))
 

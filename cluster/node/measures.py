@@ -1,7 +1,5 @@
 """Counters and histograms of a node. Counting is cheap; the text for Prometheus is made when it is requested."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Sequence

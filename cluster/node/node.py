@@ -4,8 +4,6 @@
 requests in progress are answered, the node transfers leadership, and it writes a final data file.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections.abc import Sequence

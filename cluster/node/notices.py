@@ -1,7 +1,5 @@
 """Handles the notices of failovers and restores that a running node receives. `fence_rules` has the decisions."""
 
-from __future__ import annotations
-
 import math
 from collections import deque
 from pathlib import Path

@@ -5,16 +5,12 @@ short reads of local files may use `asyncio.to_thread`: its threads are shared, 
 stops.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import threading
 from collections.abc import Callable
 from queue import SimpleQueue
-from typing import Final, Protocol, TypeVar
-
-T = TypeVar("T")
+from typing import Final, Protocol
 
 HANGING_S: Final = 10.0
 
@@ -22,7 +18,7 @@ HANGING_S: Final = 10.0
 class Offload(Protocol):
     """Runs `work` in another thread. Then calls `then` with its result, or `failed` with its error, in the loop."""
 
-    def __call__(
+    def __call__[T](
         self, work: Callable[[], T], then: Callable[[T], None], failed: Callable[[Exception], None]
     ) -> None: ...
 
@@ -42,7 +38,9 @@ class WorkerThread:
         self._thread = threading.Thread(target=self._run, name=name, daemon=True)
         self._thread.start()
 
-    def __call__(self, work: Callable[[], T], then: Callable[[T], None], failed: Callable[[Exception], None]) -> None:
+    def __call__[T](
+        self, work: Callable[[], T], then: Callable[[T], None], failed: Callable[[Exception], None]
+    ) -> None:
         if self._closed:
             return
 
@@ -61,7 +59,7 @@ class WorkerThread:
             run()
             del run  # it may hold a copy of the state
 
-    def _call_in_loop(self, callback: Callable[[T], None], outcome: T) -> None:
+    def _call_in_loop[T](self, callback: Callable[[T], None], outcome: T) -> None:
         if not self._closed:
             with contextlib.suppress(RuntimeError):  # the loop has ended
                 self._loop.call_soon_threadsafe(callback, outcome)
@@ -74,7 +72,7 @@ class WorkerThread:
             self._thread.join()
 
 
-def run_in(worker: Offload, work: Callable[[], T]) -> asyncio.Future[T]:
+def run_in[T](worker: Offload, work: Callable[[], T]) -> asyncio.Future[T]:
     """Submits `work` to the worker thread at once. The future has its result, or its error."""
     done: asyncio.Future[T] = asyncio.get_running_loop().create_future()
 
@@ -114,7 +112,7 @@ class SingleTaskWorker:
         if self._since is not None:
             self._since = self._monotonic()
 
-    def begin(self, work: Callable[[], T], then: Callable[[T], None], failed: Callable[[Exception], None]) -> None:
+    def begin[T](self, work: Callable[[], T], then: Callable[[T], None], failed: Callable[[Exception], None]) -> None:
         assert self._since is None, "one task at a time"
         self._since = self._monotonic()
 

@@ -4,8 +4,6 @@ A connection is an open file, and any program that reaches the port can open one
 files taken, the node could not open the next data file or journal segment, and a node that cannot write stops.
 """
 
-from __future__ import annotations
-
 import resource
 from typing import Final
 

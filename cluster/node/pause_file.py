@@ -4,8 +4,6 @@ The file is written only when a pause begins or ends. After a crash it has no op
 at the node's last entry. The same happens if the file is lost, or belongs to an earlier member on this machine.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from functools import partial

@@ -14,8 +14,6 @@ history that went on after the snapshot. So after a start or a jump of the clock
 It does no I/O, and gets the time from its node.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from dataclasses import dataclass

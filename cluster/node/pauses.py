@@ -7,8 +7,6 @@ For example, a node stops at 02:00, and serves again at 09:00. A restore at 05:0
 at 10:00 was made beside it.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 import msgspec

@@ -1,7 +1,5 @@
 """Connects the `PauseWatch` to a running node: to its file, its consensus, and the errors that sign-ins get."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from structlog.typing import FilteringBoundLogger

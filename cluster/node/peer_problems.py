@@ -1,7 +1,5 @@
 """What this node knows to be wrong with other nodes, which can't report it themselves."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from cluster.node.consensus.consensus import Consensus

@@ -1,7 +1,5 @@
 """What is wrong with this node at the moment, for `watchword status`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ There are three cases: the machine was reverted to a snapshot, its IP address ch
 expired. `serve`, `diagnose` and `status` all use these texts. No check here needs the key-encryption key.
 """
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import socket

@@ -5,8 +5,6 @@ reaches at least as far as the damaged file did, so it is not itself an older on
 entries again, and keeps its term and its vote.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import closing, suppress
 from pathlib import Path
@@ -33,7 +31,7 @@ def open_with_repair(
     """
     try:
         return open_files(), None
-    except (Damaged, DataRefusedError):
+    except Damaged, DataRefusedError:
         if (copy := use_last_known_good(files, directory, keys, now_ms)) is None:
             raise
     return open_files(), copy

@@ -3,8 +3,6 @@
 Each notification is a datagram to the socket that NOTIFY_SOCKET names. Without that variable nothing is sent.
 """
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from collections.abc import Mapping

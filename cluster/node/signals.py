@@ -4,8 +4,6 @@ SIGTERM and SIGINT stop the server. SIGHUP reopens its log and reloads its certi
 interrupts no request. A server whose terminal was closed stops on SIGHUP, like any foreground program.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

@@ -1,7 +1,5 @@
 """Keeps the site file's names in the certificate of a running node."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from typing import Final, NoReturn

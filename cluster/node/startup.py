@@ -1,7 +1,5 @@
 """Opens and checks a node's files before anything runs. Each check fails with its own error before the next begins."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from contextlib import suppress

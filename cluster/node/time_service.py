@@ -1,7 +1,5 @@
 """What a node can find out about its clock before it starts: from the operating system, and from the other nodes."""
 
-from __future__ import annotations
-
 import subprocess
 import time
 from collections.abc import Iterable
@@ -50,7 +48,7 @@ def time_service() -> TimeService:
         timedatectl = subprocess.run(  # noqa: S603 - a fixed command
             [TIMEDATECTL, "show"], capture_output=True, env={}, timeout=SYSTEM_S, check=True
         )
-    except (OSError, subprocess.SubprocessError):
+    except OSError, subprocess.SubprocessError:
         return TimeService.UNKNOWN
     lines = timedatectl.stdout.splitlines()
     if b"NTP=yes" not in lines:

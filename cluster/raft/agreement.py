@@ -4,8 +4,6 @@ Members compare at checkpoints, every CHECKPOINT indices, since two members are 
 mismatch, every member announces its digest at that index until the mismatch is resolved.
 """
 
-from __future__ import annotations
-
 import enum
 from collections import OrderedDict
 from typing import Final

@@ -1,7 +1,5 @@
 """Applies each entry once, when it is committed and on this member's own disk, in short slices of time."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Protocol

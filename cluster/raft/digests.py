@@ -4,8 +4,6 @@ Followers normally send to the leader only. A follower that differs from its lea
 of the others, so during a dispute every member sends its digest to all others.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 

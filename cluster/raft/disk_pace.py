@@ -4,8 +4,6 @@ Every commit waits for the leader's own sync, but only for the faster followers.
 majority hands over. The comparison is relative, so leadership stays where it is if all disks are slow.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from dataclasses import dataclass

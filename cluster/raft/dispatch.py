@@ -1,7 +1,5 @@
 """Checks the envelope of each frame from a peer, and passes its body to the right part of the engine."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from dataclasses import dataclass, field

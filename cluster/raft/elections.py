@@ -4,8 +4,6 @@ Adds three things that pysyncobj lacks: a pre-vote (dissertation, section 9.6), 
 leader is alive (section 4.2.3), and a leader that learns of a newer term (paper, section 5.1).
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from typing import Any

@@ -6,8 +6,6 @@ sync; call `on_journal_synced` when they are on disk. Every RaftError or Datasto
 must stop.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Any, Protocol
 

@@ -4,8 +4,6 @@ The first byte is pysyncobj's type: 0 for our entries, 1 for the no-op that star
 and 8). Entries of its other types, for code versions and members, are never written, and always refused.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Builds log entries on the leader: queues groups, batches them into entries, and timestamps each entry."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from cluster.raft import entries

@@ -1,7 +1,5 @@
 """The errors of consensus. All but ChangeRefused and FrameRefused stop the node; none is retried."""
 
-from __future__ import annotations
-
 
 class RaftError(Exception):
     """The base of all errors in this package."""

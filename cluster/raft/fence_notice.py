@@ -68,6 +68,6 @@ def decode_notice(frame: bytes) -> Notice | None:
         return None
     try:
         notice = msgspec.msgpack.decode(frame[len(mark) :], type=Notice)
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+    except msgspec.DecodeError, UnicodeDecodeError, RecursionError:
         return None
     return notice if notice.is_restore == (mark == _RESTORE_MARK) else None

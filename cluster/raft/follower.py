@@ -4,8 +4,6 @@ pysyncobj's append handler is correct only if all entries of a message are new a
 reduces each message to that. Commit index and acknowledgement never exceed the entries that were compared.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, Final
 

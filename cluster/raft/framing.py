@@ -1,7 +1,5 @@
 """Splits a byte stream into frames: a big-endian u32 length, then that many bytes. No I/O."""
 
-from __future__ import annotations
-
 import struct
 
 LENGTH = struct.Struct(">I")

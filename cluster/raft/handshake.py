@@ -4,8 +4,6 @@ The dialing node sends its introduction. The other node answers with its own int
 closes the connection. An introduction is valid only if the peer's certificate names the same cluster and member.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any
 

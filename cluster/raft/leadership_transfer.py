@@ -7,8 +7,6 @@
 If the target has not taken over within an election timeout, this node goes on leading.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from cluster.raft.entry_builder import EntryBuilder

@@ -5,8 +5,6 @@ nodes may dial each other at the same moment. Nothing here blocks. A frame that 
 its contents again.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import errno

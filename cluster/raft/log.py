@@ -4,8 +4,6 @@ The first item is the journal's base entry, whose contents are never read. Calls
 beginning are refused: compaction and snapshots are ours (pysyncobj would clear the whole log after a mismatch).
 """
 
-from __future__ import annotations
-
 from typing import overload
 
 from cluster.raft.entries import NO_OP, configuration_in

@@ -4,8 +4,6 @@ pysyncobj deletes all entries after `prev`, even those that match. The paper del
 entry on (rule 3), and acknowledges only compared entries (rule 5). `match` reduces a message so that both hold.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Protocol
 

@@ -5,8 +5,6 @@ truncated. Each change concerns one voter, so every majority of the old configur
 majority of the new one. Joint consensus is not needed, and pysyncobj's fixed majorities rule it out.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """Decides on the leader whether a membership change may be appended to the log."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from cluster.raft.entry_builder import EntryBuilder

@@ -9,8 +9,6 @@ A frame is `[version, incarnation, member, session, start_term, start_index, wal
 Nothing here is ever unpickled.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, fields
 from typing import Any, Final, NamedTuple
 

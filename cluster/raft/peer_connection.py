@@ -6,8 +6,6 @@ checks the answer                 <---  its own introduction, or a refusal and t
 sends frames                      --->  receives frames
 """
 
-from __future__ import annotations
-
 import asyncio
 import ssl
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Sockets between nodes: their options, and readable reasons for their errors."""
 
-from __future__ import annotations
-
 import socket
 import ssl
 

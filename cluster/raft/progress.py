@@ -4,8 +4,6 @@ A follower is in one of three modes, as in etcd's raft: *probe* (send one messag
 waiting for acknowledgements), *snapshot* (the entries that it needs were compacted).
 """
 
-from __future__ import annotations
-
 import enum
 import math
 from collections import deque

@@ -4,8 +4,6 @@ It uses private names of pysyncobj, so `check_version` accepts only one exact ve
 with its reason, and development/pysyncobj.md lists them all.
 """
 
-from __future__ import annotations
-
 import _socket
 import importlib.metadata
 import logging

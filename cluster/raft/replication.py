@@ -1,7 +1,5 @@
 """AppendEntries on the leader: sends entries to each follower, and reports their progress to pysyncobj."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from cluster.raft.disk_pace import DiskPace

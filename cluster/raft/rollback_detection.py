@@ -5,8 +5,6 @@ the term and the last log index with which the sender's process started. If they
 that member has reached, the files are an older copy.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from dataclasses import dataclass, field
 from typing import Final

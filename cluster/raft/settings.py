@@ -1,7 +1,5 @@
 """The timings and limits of consensus. Durations are in seconds unless the name says otherwise."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 

@@ -4,8 +4,6 @@ A follower acknowledges a snapshot only after it is installed (paper, section 7)
 entry its log already holds (InstallSnapshot RPC, rule 6).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Protocol

@@ -1,7 +1,5 @@
 """A member's status: its view of itself, of its peers and of the quorum."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Set as AbstractSet
 from dataclasses import dataclass

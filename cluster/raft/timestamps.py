@@ -3,8 +3,6 @@
 Stamps never decrease. A committed stamp from the future would stop time for the whole cluster, so it must never commit.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final
 

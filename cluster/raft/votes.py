@@ -1,7 +1,5 @@
 """Counts votes and pre-votes: one for each member and term (paper, section 5.2). Pure."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 

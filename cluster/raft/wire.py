@@ -5,8 +5,6 @@ waits until its term and vote are synced. Votes and acknowledgements also wait f
 frame keeps the term in which it was made.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass

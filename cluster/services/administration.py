@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Callable
 from datetime import UTC, datetime
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from grpc import aio
 from msgspec.structs import astuple
@@ -62,7 +62,7 @@ from watchword.v1 import administration_pb2 as messages
 
 # ruff: noqa: N802 - methods are named as in the contract
 
-Context: TypeAlias = aio.ServicerContext[Any, Any]
+type Context = aio.ServicerContext[Any, Any]
 
 FULL_NAMES_MAX = 10
 PARTS_A_PAGE: Final = 40  # each takes a few milliseconds

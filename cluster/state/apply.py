@@ -15,7 +15,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from copy import copy
 from dataclasses import dataclass
 from itertools import chain
-from typing import Any, Final, Protocol, TypeVar
+from typing import Any, Final, Protocol
 
 import msgspec
 from msgspec.structs import replace
@@ -85,7 +85,6 @@ from cluster.state.users import deleted_users, former_users
 __all__ = ["DamagedState", "NewerCommand", "NewerState", "Position", "Snapshot", "State", "client_prefix"]
 
 Record = tuple[str, bytes, bytes]  # table, key, packed value
-R = TypeVar("R")
 
 _encode: Final = msgspec.msgpack.Encoder().encode
 # Connectors and nodes rewrite these tables all the time, and do so again after a restore.
@@ -212,15 +211,13 @@ class State:
         self._refresh_caches()
 
     @classmethod
-    def load(
-        cls, position: LogPositionLike, records: Iterable[Record], vocabulary: CommandRegistry = CURRENT
-    ) -> "State":
+    def load(cls, position: LogPositionLike, records: Iterable[Record], vocabulary: CommandRegistry = CURRENT) -> State:
         """Build a state from stored records. Raises NewerState or DamagedState."""
         return cls._load_into(Store(), position, records, vocabulary)
 
     def copy(
         self, position: LogPositionLike | None = None, replaced: Collection[str] = (), records: Iterable[Record] = ()
-    ) -> "State":
+    ) -> State:
         """Return an independent state in which the `replaced` tables have only `records`. Raises as `load`.
 
         The other tables are checked and indexed already, so they take hardly any time or memory.
@@ -232,7 +229,7 @@ class State:
     @classmethod
     def _load_into(
         cls, store: Store, position: LogPositionLike, records: Iterable[Record], vocabulary: CommandRegistry
-    ) -> "State":
+    ) -> State:
         filled = fill_store(store, records, frozenset((REQUESTS, CLIENTS)))
         memory = RequestMemory(store.read_single(REQUEST_KEY).key)
         for record in filled.foreign_records:
@@ -287,7 +284,7 @@ class State:
             roles = self._roles[client] = frozenset() if record.revoked_ms else frozenset(record.roles)
         return roles
 
-    def read(self, table: Table[R], key: bytes) -> R | None:
+    def read[R](self, table: Table[R], key: bytes) -> R | None:
         """One committed record."""
         return self._store.read(table, key)
 
@@ -334,7 +331,7 @@ class State:
         """A transaction on this state that no log entry commits. A restore builds its state from the writes."""
         return Transaction(self._store)
 
-    def copy_with_draft(self, draft: Transaction, emptied: Collection[str] = ()) -> "State":
+    def copy_with_draft(self, draft: Transaction, emptied: Collection[str] = ()) -> State:
         """Return an independent state with the writes of a draft, and without the records of the `emptied` tables."""
         changed = {table for table, _ in draft.writes}
         stored = self.snapshot().records_in(changed)
@@ -348,11 +345,11 @@ class State:
         if draft.touches_unpacked:
             self._refresh_caches()
 
-    def list_changed_keys(self, other: "State", table: Table[Any]) -> set[bytes]:
+    def list_changed_keys(self, other: State, table: Table[Any]) -> set[bytes]:
         """The keys of a table whose records differ in another state, or that only one of the two has."""
         return find_changed_keys(self.pieces(table), other.pieces(table))
 
-    def with_transaction(self, transaction: Transaction) -> "State":
+    def with_transaction(self, transaction: Transaction) -> State:
         """The state as it would be after a transaction on this one. It is only for reading, and for further trials."""
         preview = copy(self)
         preview._store = Overlay(self._store, transaction)  # noqa: SLF001 - it is a State too
@@ -558,7 +555,7 @@ class State:
             result = event_values.add_to_result(self, transaction, command, result, context)
         except Refused as refused:
             return refused.result, None
-        except (MemoryError, RecursionError, OSError):
+        except MemoryError, RecursionError, OSError:
             raise  # a problem of this machine, so other nodes have a different result
         except Exception:  # noqa: BLE001 - a defect must give the same result on every node, and no change
             return RESULT_INTERNAL, None

@@ -16,8 +16,6 @@ to 4.
 If the later data may be forged, the same positions are only claimed, so that the cure gives them back.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field

@@ -75,7 +75,7 @@ def check_records(store: Store, pause: Callable[[], None]) -> None:
     _check_whole(store, owners)
 
 
-def _check_whole(store: Store, owners: "_OwnershipCheck") -> None:
+def _check_whole(store: Store, owners: _OwnershipCheck) -> None:
     for table in TABLES.values():
         if table.single and store.read_packed(table, SINGLE) is None:
             raise DamagedState(table.name, "its record is missing")
@@ -93,7 +93,7 @@ def _decode_records(name: str, keys: Iterable[bytes], values: Iterable[bytes]) -
         raise DamagedState(name, "its only record has a key")
     try:
         return list(map(table.decode, values))
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except msgspec.DecodeError, UnicodeDecodeError:
         # The cause is dropped, because it may quote the record.
         raise DamagedState(name, "a record cannot be decoded") from None
 

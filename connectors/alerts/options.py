@@ -42,5 +42,5 @@ class Options(ConnectorOptions, frozen=True, forbid_unknown_fields=True, kw_only
         if self.webhook_body:
             try:
                 msgspec.json.decode(self.webhook_body)
-            except (msgspec.DecodeError, RecursionError):
+            except msgspec.DecodeError, RecursionError:
                 raise ValueError("webhook_body must be JSON, with {subject} and {text} inside its strings") from None

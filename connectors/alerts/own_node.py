@@ -24,5 +24,5 @@ def read(path: Path) -> list[SiteProblem]:
     try:
         with path.open("rb") as file:
             return [*ListProblemsResponse.FromString(file.read(BYTES_MAX)).problems]
-    except (OSError, DecodeError):
+    except OSError, DecodeError:
         return []

@@ -3,7 +3,6 @@
 import time
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from typing import TypeVar
 
 from connectors.directory.configuration import Access
 from connectors.errors import DirectoryRefused, DirectoryUnavailable
@@ -25,8 +24,6 @@ from watchword.problems import ACCOUNT_REFUSED
 
 TEMPORARY = frozenset({Code.BUSY, Code.UNAVAILABLE})
 
-Read = TypeVar("Read")
-
 
 class Connection:
     """A connection to one server. Its methods raise DirectoryRefused if the server refuses a request."""
@@ -42,7 +39,7 @@ class Connection:
         """All matching entries. They are read page by page, and the timeout is per page."""
         return await self.search_and_convert(base, scope, filter_text, attributes, lambda page: page)
 
-    async def search_and_convert(
+    async def search_and_convert[Read](
         self,
         base: str,
         scope: Scope,
@@ -72,7 +69,7 @@ class Connection:
         return entries[0] if entries else None
 
 
-async def read_from_any(
+async def read_from_any[Read](
     access: Access, read: Callable[[Connection], Awaitable[Read]], pace: Pace | None = None
 ) -> Read:
     """The result of `read` from the first server that answers completely. Raises DirectoryUnavailable if none does.

@@ -101,7 +101,7 @@ async def run_repeatedly(
         try:
             made = await run() if wait_s <= 0 else True
             wait_s = await until_due_s() if made else POLL_S
-        except (ProfileError, NotAllowed, ConfigurationError):
+        except ProfileError, NotAllowed, ConfigurationError:
             raise
         except WatchwordError as error:
             # The message is not logged, since it may name users. `watchword directory status` shows it.

@@ -67,11 +67,11 @@ class Memory(Struct, frozen=True, omit_defaults=True):
     own_user: str = ""  # the user whose entry is the account in `bind_name`, for `watchword status`
     texts_elsewhere: int = 0  # users whose text messages miss their mobile number, at the last full comparison
 
-    def with_failed_servers(self, problems: Mapping[str, str]) -> "Memory":
+    def with_failed_servers(self, problems: Mapping[str, str]) -> Memory:
         failed = tuple((_cut(server, 80), _cut(problem, 80)) for server, problem in problems.items())
         return replace(self, failed_servers=failed[:SERVERS_MAX])
 
-    def with_problems(self, problems: tuple[Problem, ...], *, anew: bool) -> "Memory":
+    def with_problems(self, problems: tuple[Problem, ...], *, anew: bool) -> Memory:
         """Return the state with these problems added. With `anew` (after a full comparison), they replace earlier ones.
 
         Problems that affect who may sign in come first.
@@ -109,7 +109,7 @@ def unpack_memory(data: bytes) -> Memory:
     """Decode the state. An unreadable state, as from another release, is empty, which causes a full comparison."""
     try:
         memory = _decoder.decode(data) if data else Memory()
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except msgspec.DecodeError, UnicodeDecodeError:
         return Memory()
     return replace(memory, told=memory.hidden + memory.told, hidden=())
 

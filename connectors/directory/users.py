@@ -94,7 +94,7 @@ class UserDetails:
     given_name: str | None = None
     family_name: str | None = None
 
-    def find_differences(self, known: "UserDetails", overrides: Iterable[str] = ()) -> "UserDetails":
+    def find_differences(self, known: UserDetails, overrides: Iterable[str] = ()) -> UserDetails:
         """The values that differ from `known`, except for those that an operator has overridden in the cluster."""
         overridden = frozenset(overrides)
         return UserDetails(

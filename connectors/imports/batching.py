@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Iterator
 from contextlib import suppress
-from typing import Final, TypeVar
+from typing import Final
 
 from watchword.errors import Unavailable
 
@@ -13,11 +13,8 @@ RETRIES_S: Final = (1.0, 2.0, 4.0, 8.0, 15.0, 15.0, 15.0, 15.0, 15.0)  # a busy 
 CHANGED_MAX: Final = 20
 BATCH_BYTES_MAX: Final = 48 * 1024  # a request may have 64 KiB
 
-Answer = TypeVar("Answer")
-Item = TypeVar("Item")
 
-
-def batches(items: Iterable[Item], size_bytes: Callable[[Item], int], items_max: int) -> Iterator[list[Item]]:
+def batches[Item](items: Iterable[Item], size_bytes: Callable[[Item], int], items_max: int) -> Iterator[list[Item]]:
     """Group items into batches that each fit into one request."""
     batch: list[Item] = []
     total = 0
@@ -33,7 +30,7 @@ def batches(items: Iterable[Item], size_bytes: Callable[[Item], int], items_max:
         yield batch
 
 
-async def with_retries(
+async def with_retries[Answer](
     call: Callable[[], Awaitable[Answer]], sleep: Callable[[float], Awaitable[None]] = asyncio.sleep
 ) -> Answer:
     """Repeat a call while the cluster is unavailable. If a call timed out, the next one continues its work."""

@@ -8,11 +8,9 @@ import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from types import MappingProxyType
-from typing import Final, TypeVar
+from typing import Final
 
 from watchword.errors import FailedPrecondition
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,7 +61,7 @@ def select_accepted(proposals: Sequence[Proposal], answers: Answers) -> list[Pro
     return [each for each in proposals if answers[each]]
 
 
-async def settle(read: Callable[[Answers], T], ask: Callable[[str], bool] | None = None) -> T:
+async def settle[T](read: Callable[[Answers], T], ask: Callable[[str], bool] | None = None) -> T:
     """Run `read` until all its proposals have answers. Raises Unconfirmed if one needs `ask`, and there is none."""
     answers: dict[Proposal, bool] = {}
     while True:

@@ -120,7 +120,7 @@ class AccessTokens:
             ) from None
         try:
             answer = msgspec.json.decode(data, type=_Answer, strict=False)
-        except (msgspec.DecodeError, UnicodeDecodeError):
+        except msgspec.DecodeError, UnicodeDecodeError:
             if not _is_busy(response.status_code):
                 raise MailServerUnavailable(
                     f"{server} answers with something other than a token, such as a web page ({response.status_code})",

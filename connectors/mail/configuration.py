@@ -126,7 +126,7 @@ def _warn_of_unused_templates(base: Path) -> tuple[str, ...]:
 def _zone(name: str) -> ZoneInfo | None:
     try:
         return ZoneInfo(name) if name else None
-    except (KeyError, OSError, ValueError):
+    except KeyError, OSError, ValueError:
         raise ConfigurationError(f"time_zone: {name} is unknown", advice="write it like Europe/Berlin") from None
 
 

@@ -109,7 +109,7 @@ class MailServer:
                 advice = 'if its port has TLS from the start, set server.tls = "first"'
                 raise MailServerUnavailable(f"{name} does not answer: {_code_of(error)}", advice=advice) from None
             raise _server_error(error, name, with_token=bool(token)) from None
-        except (asyncio.CancelledError, MailServerUnavailable):
+        except asyncio.CancelledError, MailServerUnavailable:
             smtp.close()
             raise
         self._smtp = smtp

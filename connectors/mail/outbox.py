@@ -224,7 +224,7 @@ class Outbox:
         configuration = self._configuration
         try:
             text = _text_of(configuration.templates, mail, _values_of(mail, configuration.enrolment_url))
-        except (ConfigurationError, KeyError):
+        except ConfigurationError, KeyError:
             return Delivery(Fate.LATER, "its template can't be filled in")
         identifier = message_id(mail.mail_id, self._cluster_id)
         message = compose(text, to, configuration.letterhead, identifier, mail.created_ms)

@@ -111,7 +111,7 @@ class _HttpClientOptions:
 def _http(http: HttpOptions, base: Path, timeout_s: float) -> Callable[[], Provider]:
     try:
         url = httpx.URL(http.url)
-    except (httpx.InvalidURL, ValueError):
+    except httpx.InvalidURL, ValueError:
         url = httpx.URL()
     if not url.host or (url.port or 0) > PORT_MAX:
         raise ConfigurationError("http.url is not a valid URL", advice="check its host and port")

@@ -94,7 +94,7 @@ class Pdu(NamedTuple):
     def encode(self) -> bytes:
         return HEADER.pack(HEADER.size + len(self.body), self.command, self.status, self.sequence) + self.body
 
-    def response(self, status: int = Status.ESME_ROK, body: bytes = b"") -> "Pdu":
+    def response(self, status: int = Status.ESME_ROK, body: bytes = b"") -> Pdu:
         return Pdu(self.command | RESPONSE, status, self.sequence, body)
 
 

@@ -52,7 +52,7 @@ def wrong_name(text: str) -> str | None:
     """Describe what is wrong with the placeholders in a message. Returns None if they are correct."""
     try:
         filled = text.format_map(dict.fromkeys(NAMES, "482913"))
-    except (KeyError, ValueError, IndexError, AttributeError):
+    except KeyError, ValueError, IndexError, AttributeError:
         return f"only {{{'}, {'.join(NAMES)}}} may appear in braces"
     return None if "482913" in filled and "{code}" in text else "{code} is missing"
 

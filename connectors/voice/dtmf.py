@@ -4,11 +4,12 @@ A key is two tones at once, one for its row and one for its column. The detector
 for # would accept a sign-in.
 """
 
-import audioop
 import math
 import struct
 from functools import cache
 from typing import Final
+
+import audioop
 
 from connectors.voice.tones import QUIET, RATE_HZ, SAMPLE_BYTES, power_at
 

@@ -1,6 +1,6 @@
 """The messages between the connector and its SIP process: one JSON document per line."""
 
-from typing import Final, TypeAlias
+from typing import Final
 
 from msgspec import Struct, json
 
@@ -73,7 +73,7 @@ class HangUp(Struct, frozen=True, tag="hang_up"):
     call: int
 
 
-Order: TypeAlias = Begin | Register | Unregister | Dial | Play | Press | HangUp
+type Order = Begin | Register | Unregister | Dial | Play | Press | HangUp
 
 
 class Ready(Struct, frozen=True, tag="ready"):
@@ -138,8 +138,8 @@ class Closed(Struct, frozen=True, tag="closed"):
     reason: str = ""
 
 
-CallEvent: TypeAlias = Taken | Ringing | Answered | Key | Played | Heard | Closed
-Event: TypeAlias = Ready | Failed | Registered | CallEvent
+type CallEvent = Taken | Ringing | Answered | Key | Played | Heard | Closed
+type Event = Ready | Failed | Registered | CallEvent
 
 orders = json.Decoder(Order)
 events = json.Decoder(Event)

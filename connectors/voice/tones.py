@@ -7,12 +7,13 @@ digits are two tones at once, and speech is never a pure tone for long.
 Time is counted in samples, so it doesn't matter when the audio arrives, or when this process reads it.
 """
 
-import audioop
 import math
 import re
 import struct
 from functools import cache
 from typing import Final
+
+import audioop
 
 RATE_HZ: Final = 8_000
 SAMPLE_BYTES: Final = 2

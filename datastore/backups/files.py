@@ -101,7 +101,7 @@ class BackupFiles(RealFiles):
     def read_version(self, path: str) -> FileVersion | None:
         try:
             return file_version_of(call_as_folder_owner(path, os.stat if self._is_named(path) else os.lstat))
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             return None
         except OSError as error:
             raise make_folder_error(path, "stat", error) from error
@@ -110,7 +110,7 @@ class BackupFiles(RealFiles):
         """Whether the path exists. A file that this user may not see counts as missing, which its next use reports."""
         try:
             call_as_folder_owner(path, os.lstat)
-        except (FileNotFoundError, NotADirectoryError, PermissionError):
+        except FileNotFoundError, NotADirectoryError, PermissionError:
             return False
         except OSError as error:
             raise make_folder_error(path, "stat", error) from error

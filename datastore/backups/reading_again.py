@@ -15,12 +15,9 @@ from collections.abc import Callable
 from contextvars import ContextVar
 from dataclasses import dataclass
 from functools import partial, wraps
-from typing import Final, ParamSpec, TypeVar
+from typing import Final
 
 from datastore.errors import NotFound, StorageFailed
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 PASSES_FOR_ONE_FILE_MAX: Final = 3
 PASSES_MAX: Final = 12  # a large merge deletes files for a while, so each pass may meet another one
@@ -45,12 +42,12 @@ def note_stale(error: StorageFailed, *, has_persisted: bool = False) -> None:
         current.has_persisted = has_persisted
 
 
-def retry_if_removed(read: Callable[[], T]) -> T:
+def retry_if_removed[T](read: Callable[[], T]) -> T:
     """Call `read`, which lists a folder and reads its files. Repeat it if a file is missing or stale."""
     return _read_until_settled(read, repeats_if_missing=True)
 
 
-def reads_again_if_stale(function: Callable[P, T]) -> Callable[P, T]:
+def reads_again_if_stale[**P, T](function: Callable[P, T]) -> Callable[P, T]:
     """Decorate a function that deals with missing files itself. It must be safe to repeat."""
 
     @wraps(function)
@@ -60,7 +57,7 @@ def reads_again_if_stale(function: Callable[P, T]) -> Callable[P, T]:
     return read
 
 
-def _read_until_settled(read: Callable[[], T], *, repeats_if_missing: bool) -> T:
+def _read_until_settled[T](read: Callable[[], T], *, repeats_if_missing: bool) -> T:
     failures_by_path = Counter[str]()
     while True:
         this_pass = _Pass()

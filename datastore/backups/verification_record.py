@@ -61,7 +61,7 @@ def read_record(files: Files, path: str) -> VerificationRecord | None:
     try:
         data = read_file(files, record_path(path), RECORD_BYTES_MAX + 1)
         return None if len(data) > RECORD_BYTES_MAX else msgspec.json.decode(data, type=VerificationRecord)
-    except (DatastoreError, msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+    except DatastoreError, msgspec.DecodeError, UnicodeDecodeError, RecursionError:
         return None
 
 

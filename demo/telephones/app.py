@@ -3,8 +3,6 @@
 A phone sends the same requests as the app's page, and has a software passkey.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os
@@ -63,7 +61,7 @@ class AppPhone:
         options = (await self._http.get("/activate/passkey")).text
         await self._post("/activate/passkey", passkey=self._passkey.create(options))
 
-    async def questions(self) -> AsyncGenerator[Question, None]:
+    async def questions(self) -> AsyncGenerator[Question]:
         """Yield each approval request once, as soon as it arrives."""
         known = ""
         while True:

@@ -30,7 +30,7 @@ class MessageCenter:
 
     @classmethod
     @asynccontextmanager
-    async def open(cls, host: str, on_text: OnText, port: int = 0) -> AsyncIterator["MessageCenter"]:
+    async def open(cls, host: str, on_text: OnText, port: int = 0) -> AsyncIterator[MessageCenter]:
         centre = cls(on_text)
         server = await asyncio.start_server(centre.serve, host, port)
         centre.port = server.sockets[0].getsockname()[1]

@@ -124,7 +124,7 @@ class Telephones(asyncio.DatagramProtocol):
         on_call: Callable[[str, str, Behavior], None] = lambda *_: None,
         behaviour: Callable[[str], Behavior] = behavior_of,
         on_hash: Callable[[str], None] = lambda _: None,
-    ) -> AsyncIterator["Telephones"]:
+    ) -> AsyncIterator[Telephones]:
         loop = asyncio.get_running_loop()
         _, telephones = await loop.create_datagram_endpoint(
             lambda: cls(host, on_call, behaviour, on_hash), (host, port)

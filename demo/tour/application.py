@@ -130,7 +130,7 @@ class SampleApplication:
         try:
             claims = jwt.decode(token, keys, algorithms=["RS256"]).claims
             jwt.JWTClaimsRegistry(leeway=5, **required).validate(claims)
-        except (JoseError, ValueError):
+        except JoseError, ValueError:
             raise NotSignedIn("The token is not valid.") from None
         return claims
 
@@ -142,5 +142,5 @@ class SampleApplication:
                     return (await http.get(url)).raise_for_status().json()
                 secret = self._secret_file.read_text().strip()
                 return (await http.post(url, data=fields, auth=(self.sample.key, secret))).raise_for_status().json()
-        except (httpx.HTTPError, OSError, ValueError):
+        except httpx.HTTPError, OSError, ValueError:
             raise NotSignedIn("Watchword is unavailable or refused the request. Are most nodes running?") from None

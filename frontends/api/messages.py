@@ -48,7 +48,7 @@ def request_of(method: MethodDescriptor, body: bytes, idempotency_key: str | Non
 def _object_in(body: bytes) -> dict[str, Any]:
     try:
         fields = json.loads(body, object_pairs_hook=_without_duplicates) if body.strip() else {}
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         fields = None
     if not isinstance(fields, dict):
         raise errors.InvalidArgument(

@@ -72,7 +72,7 @@ class Installed:
             keys = [_bytes_of(form.get(name, "")) for name in ("p256dh", "auth")]
             # Each request has its own ID: turning notifications off a second time is not a retry of the first time.
             await self.app.cluster.set_push(secret_of(request), address, *keys)
-        except (ValueError, errors.InvalidArgument):
+        except ValueError, errors.InvalidArgument:
             return Response(status_code=400)
         return Response(status_code=204)
 

@@ -36,7 +36,7 @@ class Step(msgspec.Struct, frozen=True, array_like=True):
     def __repr__(self) -> str:
         return "Step()"  # without the code
 
-    def but(self, **changes: object) -> "Step":
+    def but(self, **changes: object) -> Step:
         return msgspec.structs.replace(self, **changes)
 
 

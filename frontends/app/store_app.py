@@ -45,7 +45,7 @@ class StoreApp:
             if request.method == "GET":
                 return await self._ask(request.query_params)
             return await self._handle_post(fields_of(await request.body()))
-        except (FormError, ValueError, KeyError):
+        except FormError, ValueError, KeyError:
             return _make_error_response(400, FAILED)
         except errors.InvalidArgument as error:
             return _make_error_response(400, error.message)

@@ -169,6 +169,6 @@ def _parse_branding_form(
 def _raster_image(uploaded: bytes, data_url: str) -> Logo | None:
     try:
         logo = logo_of(uploaded or base64.b64decode(data_url.partition(",")[2]))
-    except (ConfigurationError, ValueError):
+    except ConfigurationError, ValueError:
         return None
     return None if logo.media_type == SVG else logo

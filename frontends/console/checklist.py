@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Awaitable
 from dataclasses import dataclass
-from typing import Final, TypeVar
+from typing import Final
 
 from starlette.requests import Request
 from starlette.responses import Response
@@ -25,8 +25,6 @@ from frontends.web.languages import said
 from watchword import errors
 from watchword.v1 import console_pb2 as console
 
-T = TypeVar("T")
-
 CHECKLIST: Final = "/console/checklist"
 TEST_S: Final = 120  # agents ignore an older request
 STATES: Final = {
@@ -36,7 +34,7 @@ STATES: Final = {
 }
 
 
-async def _answer(call: Awaitable[T]) -> T | None:
+async def _answer[T](call: Awaitable[T]) -> T | None:
     """Return the answer, or None if there is none. The end of the session is still an error."""
     try:
         return await call

@@ -39,7 +39,7 @@ class Clock:
     now: datetime
 
     @classmethod
-    def from_request(cls, request: Request, now_s: float) -> "Clock":
+    def from_request(cls, request: Request, now_s: float) -> Clock:
         zone = zone_of(request.cookies.get(COOKIE, ""))
         return cls(zone, datetime.fromtimestamp(now_s, zone))
 
@@ -97,6 +97,6 @@ def zone_of(name: str) -> tzinfo:
     if NAME.fullmatch(name):
         try:
             return ZoneInfo(name)
-        except (ZoneInfoNotFoundError, OSError, ValueError):
+        except ZoneInfoNotFoundError, OSError, ValueError:
             pass
     return UTC

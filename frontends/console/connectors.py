@@ -163,5 +163,5 @@ def memory_of(stored: bytes) -> Memory:
     """Decode the connector's state. Returns an empty state if it is in another release's format."""
     try:
         return msgspec.msgpack.decode(stored, type=Memory) if stored else Memory()
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except msgspec.DecodeError, UnicodeDecodeError:
         return Memory()

@@ -5,18 +5,16 @@ A form carries a fingerprint of the values that it began with. So a save changes
 
 from collections.abc import Mapping
 from hashlib import sha256
-from typing import Final, Generic, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from frontends.web.languages import said, translated
-
-Value = TypeVar("Value")
 
 CONFLICT: Final = said("Somebody else has changed this to “%(value)s”. To replace that with your entry, save again.")
 _DIGEST_CHARACTERS: Final = 16
 _SHOWN_MAX: Final = 1_000  # characters of another's value
 
 
-class Merged(NamedTuple, Generic[Value]):
+class Merged[Value](NamedTuple):
     """`conflicts` has a message for each field that both have changed. There, `values` has the author's entry."""
 
     values: dict[str, Value]
@@ -28,7 +26,7 @@ def fingerprint(values: Mapping[str, object]) -> str:
     return " ".join(f"{name}:{_digest(value)}" for name, value in values.items() if value)
 
 
-def merge(before: str, typed: Mapping[str, Value], present: Mapping[str, Value]) -> Merged[Value]:
+def merge[Value](before: str, typed: Mapping[str, Value], present: Mapping[str, Value]) -> Merged[Value]:
     """A field that is missing counts as empty."""
     digests = dict(entry.partition(":")[::2] for entry in before.split())
     merged = Merged[Value]({}, {})

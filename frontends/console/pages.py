@@ -53,11 +53,11 @@ class Staff:
     def reads_all(self) -> bool:
         return self.visit.role != administration.ROLE_HELPDESK
 
-    def with_notice(self, notice: str) -> "Staff":
+    def with_notice(self, notice: str) -> Staff:
         """Return a copy with a notice, for a page that is shown without a redirect."""
         return replace(self, visit=self.visit.but(notice=notice))
 
-    def with_refusal(self, form: Mapping[str, str], notice: str, field: str = "") -> "Staff":
+    def with_refusal(self, form: Mapping[str, str], notice: str, field: str = "") -> Staff:
         """Return a copy with which a form is shown again, with its entries, and with `field` marked."""
         return replace(self.with_notice(notice), refused=RefusedForm(form, field))
 

@@ -163,5 +163,5 @@ def origin_of(answer: str) -> str:
     try:
         encoded = msgspec.json.decode(answer, type=_Answer).response.client_data
         return msgspec.json.decode(base64.urlsafe_b64decode(f"{encoded}=="), type=_ClientData).origin
-    except (msgspec.DecodeError, UnicodeError, ValueError):
+    except msgspec.DecodeError, UnicodeError, ValueError:
         return ""

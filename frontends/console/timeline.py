@@ -51,7 +51,7 @@ class Axis:
     until_ms: int
 
     @classmethod
-    def from_period(cls, period: Period, days: int, now_ms: int) -> "Axis":
+    def from_period(cls, period: Period, days: int, now_ms: int) -> Axis:
         """The last days, or with 0 the whole period."""
         until_ms = max(now_ms, period.until_ms)
         return cls(until_ms - (days * DAY_MS or max(SHORTEST_MS, until_ms - period.from_ms)), until_ms)

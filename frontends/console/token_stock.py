@@ -39,7 +39,7 @@ class TokenStock:
                 found = ListTokensResponse(tokens=[await staff.client.find_token(serial)])
             else:
                 found = await staff.client.list_unassigned_tokens(page_size=SHOWN, page_token=page)
-        except (errors.NotFound, errors.InvalidArgument):
+        except errors.NotFound, errors.InvalidArgument:
             found = ListTokensResponse()
         following = address(TOKENS, page=found.next_page_token) if found.next_page_token else ""
         return self.console.page(

@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import date, timedelta
-from typing import Any, Final, Generic, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from starlette.requests import Request
 from starlette.responses import Response
@@ -47,10 +47,8 @@ UNKNOWN: Final = {
 }
 CANDIDATES_SHOWN: Final = 25
 
-Row = TypeVar("Row")
 
-
-class Found(NamedTuple, Generic[Row]):
+class Found[Row](NamedTuple):
     """A page of results. Without `coverage`, it is not known to be complete, and `problem` says why."""
 
     rows: Sequence[Row] = ()
@@ -74,7 +72,7 @@ class Search:
     users: Mapping[str, Meant] = field(default_factory=dict)
 
     @classmethod
-    async def from_request(cls, path: str, request: Request, staff: Staff) -> "Search":
+    async def from_request(cls, path: str, request: Request, staff: Staff) -> Search:
         asked = {name: text for name in FIELDS if (text := request.query_params.get(name, "").strip())}
         if "first" in asked or "last" in asked:
             asked = {name: text for name, text in asked.items() if name not in ("since", "until")}
@@ -153,10 +151,10 @@ class Search:
         same = (pair for pair in self.names.items() if typed in map(str.casefold, pair))
         return sorted({typed, *(name for pair in same for name in pair)})
 
-    async def page(self, read: "Read[Row]", token: str, size: int = SHOWN) -> Found[Row]:
+    async def page[Row](self, read: Read[Row], token: str, size: int = SHOWN) -> Found[Row]:
         try:
             filters = self._filters()
-        except (ValueError, OverflowError):
+        except ValueError, OverflowError:
             return Found(problem=INVALID)
         if any(each.is_ambiguous for each in self.users.values()):
             return Found()
@@ -183,7 +181,7 @@ class Search:
     def _explain_unknown_user(self, name: str) -> str:
         return AMBIGUOUS if self.users.get(name, Meant()).is_ambiguous else UNKNOWN[name]
 
-    async def export(self, read: "Read[Row]", columns: Mapping[str, Callable[[Row], Cell]], name: str) -> Response:
+    async def export[Row](self, read: Read[Row], columns: Mapping[str, Callable[[Row], Cell]], name: str) -> Response:
         """Export up to ROWS_MAX rows. If any may be missing, the file's name and its last rows say so."""
         pages: list[Found[Row]] = []
         rows: list[Sequence[Cell]] = []
@@ -197,7 +195,7 @@ class Search:
         return download(table, f"{name}-incomplete" if notes else name)
 
 
-Read = Callable[[Search, dict[str, Any]], Awaitable[Found[Row]]]
+type Read[Row] = Callable[[Search, dict[str, Any]], Awaitable[Found[Row]]]
 
 
 async def _resolve_user(staff: Staff, name: str, text: str) -> Meant:

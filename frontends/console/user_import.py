@@ -12,7 +12,7 @@ from functools import partial
 from hashlib import sha256
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from starlette.requests import Request
 from starlette.responses import Response
@@ -36,8 +36,6 @@ from frontends.web.method_labels import METHODS
 from watchword.names import normalised_name
 from watchword.people_calls import PlannedChange
 from watchword.v1.people_pb2 import Person
-
-T = TypeVar("T")
 
 IMPORT: Final = f"{USERS}/import"
 FILE_BYTES_MAX: Final = 512 << 10
@@ -220,7 +218,7 @@ def field_of(proposal: Proposal) -> str:
     return f"guess-{sha256(proposal.reason.encode()).hexdigest()[:16]}"
 
 
-def with_answers(read: Callable[[Answers], T], form: Mapping[str, str]) -> T:
+def with_answers[T](read: Callable[[Answers], T], form: Mapping[str, str]) -> T:
     """Read a file. Raises Unconfirmed with the guesses for which the form has no answer yet."""
     answers: dict[Proposal, bool] = {}
     while True:

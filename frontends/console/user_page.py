@@ -174,7 +174,7 @@ async def similar(client: InternalClient, text: str) -> list[console.FoundPerson
     for search_text in dict.fromkeys((text, *parts[:PARTS_MAX])):
         try:
             found = await client.find_people(console.FindPeopleRequest(text=search_text, page_size=SIMILAR_MAX))
-        except (errors.InvalidArgument, errors.Unavailable, errors.Unexpected):  # the suggestions are optional
+        except errors.InvalidArgument, errors.Unavailable, errors.Unexpected:  # the suggestions are optional
             return []
         if found.people:
             return list(found.people)

@@ -31,5 +31,5 @@ class ConsoleVisit(msgspec.Struct, frozen=True, array_like=True):
     def __repr__(self) -> str:
         return "ConsoleVisit()"  # without names and secrets
 
-    def but(self, **changes: object) -> "ConsoleVisit":
+    def but(self, **changes: object) -> ConsoleVisit:
         return msgspec.structs.replace(self, **changes)

@@ -161,7 +161,7 @@ def claims_of(hint: str, key: RSAKey | None) -> dict[str, Any]:
     try:
         if key is not None:
             return dict(jwt.decode(hint, key, algorithms=["RS256"]).claims)
-    except (JoseError, ValueError):
+    except JoseError, ValueError:
         pass
     raise NotAsked("hint_not_signed", said("The request from Microsoft couldn’t be verified."), BEGIN_AGAIN)
 

@@ -151,6 +151,6 @@ def keys_of(key_set: dict[str, Any]) -> dict[str, RSAKey]:
         if key.get("kty") == "RSA" and key.get("use", "sig") == "sig" and "kid" in key:
             try:
                 found[str(key["kid"])] = RSAKey.import_key({name: key[name] for name in ("kty", "n", "e")})
-            except (JoseError, ValueError):
+            except JoseError, ValueError:
                 continue
     return found

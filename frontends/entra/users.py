@@ -43,7 +43,7 @@ class BoundUsers:
     names: frozenset[str] = frozenset()
 
     @classmethod
-    def from_bindings(cls, users: Mapping[tuple[str, str], str]) -> "BoundUsers":
+    def from_bindings(cls, users: Mapping[tuple[str, str], str]) -> BoundUsers:
         return cls(users, frozenset(map(normalised_name, users.values())))
 
     async def match(self, person: EntraUser, options: EntraOptions, sign_ins: WebSignIns) -> Match:

@@ -201,7 +201,7 @@ def _requested_claims(fields: Mapping[str, str], place: str) -> dict[str, Any]:
     """The claims that the `claims` parameter requests for `id_token` or `userinfo` (section 5.5)."""
     try:
         found = json.loads(fields.get("claims") or "{}")[place]
-    except (ValueError, KeyError, TypeError, RecursionError):
+    except ValueError, KeyError, TypeError, RecursionError:
         return {}
     return found if isinstance(found, dict) else {}
 
@@ -231,7 +231,7 @@ def _wanted_subjects(fields: Mapping[str, str]) -> set[str]:
     if hint := fields.get("id_token_hint"):
         try:
             found.append(json.loads(base64.urlsafe_b64decode(hint.split(".")[1] + "=="))["sub"])
-        except (ValueError, LookupError, TypeError, RecursionError):
+        except ValueError, LookupError, TypeError, RecursionError:
             found.append("")
     return {
         each if isinstance(each, str) and len(each) <= LOGIN_HINT_LENGTH_MAX and each.isprintable() else ""

@@ -75,7 +75,7 @@ class Connections:
             return await self._bind(connection)
         except TimeoutError:
             raise  # a second wait would delay the failover
-        except (OSError, ServerFailed):
+        except OSError, ServerFailed:
             return None
 
     async def _bind(self, connection: _Connection) -> _Connection:

@@ -11,7 +11,6 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequen
 from contextlib import asynccontextmanager, closing, contextmanager
 from dataclasses import replace
 from pathlib import PurePath
-from typing import TypeVar
 from unicodedata import normalize
 
 from structlog.typing import FilteringBoundLogger
@@ -56,8 +55,6 @@ _UUID = "entryUUID"  # an entry's permanent ID, by the standard
 _GUID = "objectGUID"  # the same in Active Directory
 _IS_GUID = re.compile("[0-9a-f]{32}")
 _NO_ACCOUNTS = frozenset({b"contact", b"group"})  # Active Directory's entries with an email address and no password
-
-T = TypeVar("T")
 
 
 class Directory:
@@ -259,7 +256,7 @@ class Directory:
                 raise
             return None  # servers have several codes for a name that they don't understand
 
-    async def _ask(self, question: Callable[[str], Awaitable[T]]) -> T:
+    async def _ask[T](self, question: Callable[[str], Awaitable[T]]) -> T:
         """Return the result from the first server that responds. Raises NoDecision if none does."""
         async with self._binds:
             try:

@@ -223,5 +223,5 @@ def is_own_system(answer: str) -> bool:
     """Whether a new passkey is stored by the platform authenticator, rather than by a security key or a phone."""
     try:
         return msgspec.json.decode(answer, type=_Passkey).attachment == "platform"
-    except (msgspec.DecodeError, UnicodeError):
+    except msgspec.DecodeError, UnicodeError:
         return False

@@ -68,10 +68,10 @@ class PortalVisit(msgspec.Struct, frozen=True, array_like=True):
     def __repr__(self) -> str:
         return "PortalVisit()"  # without names and secrets
 
-    def but(self, **changes: object) -> "PortalVisit":
+    def but(self, **changes: object) -> PortalVisit:
         return msgspec.structs.replace(self, **changes)
 
-    def after_refusal(self, notice: str, too_often: str = "too_often") -> "PortalVisit":
+    def after_refusal(self, notice: str, too_often: str = "too_often") -> PortalVisit:
         rejected = self.rejected + 1
         return self.but(rejected=rejected, notice=too_often if rejected >= TOO_OFTEN_AFTER else notice)
 

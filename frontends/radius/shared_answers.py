@@ -11,8 +11,6 @@ Answers are encrypted, so the cluster can't read them. It stores them as long as
 longer than gateways repeat a packet. A turn that waits for a person can outlast that memory, so it is also looked up.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import os
@@ -107,7 +105,7 @@ class SharedAnswers:
                 if alone_after_s is None:
                     raise
                 return await ask()
-            except (errors.FailedPrecondition, errors.Unexpected):
+            except errors.FailedPrecondition, errors.Unexpected:
                 return await ask()
             answer = await await_until(deadline, self._result_of(turn))
             if answer is not None:
@@ -119,7 +117,7 @@ class SharedAnswers:
         finally:
             try:
                 await await_until(max(deadline, _now() + STORE_S), self._end(turn, answer))
-            except (NoDecision, errors.WatchwordError):
+            except NoDecision, errors.WatchwordError:
                 # Nothing is stored, so the other servers will not answer this packet. If it comes here again and had no
                 # answer yet, this server tries again.
                 if answer is None:

@@ -61,7 +61,7 @@ def is_encoding(name: str) -> bool:
     """Whether Python can read texts in this encoding, in which ASCII characters are single bytes."""
     try:
         return b"a1,".decode(name) == "a1,"
-    except (LookupError, ValueError):
+    except LookupError, ValueError:
         return False
 
 

@@ -2,7 +2,6 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable
-from typing import TypeVar
 
 from structlog.typing import FilteringBoundLogger
 
@@ -15,8 +14,6 @@ from frontends.radius.errors import Discarded
 SENDS = 2
 SILENT_USERS = 3  # a server that answers none of so many users in a row has failed; fewer may have ignored their phones
 
-T = TypeVar("T")
-
 
 class ServerGroup:
     """Equivalent servers. The log says when one of them fails, and when it answers again."""
@@ -27,7 +24,7 @@ class ServerGroup:
         self._logged: dict[Address, str] = {}
         self._silent = {each: set[str]() for each in self._failover.list_servers()}  # in the order of `ask_once`
 
-    async def ask(self, question: Callable[[Address], Awaitable[T]], only: str = "") -> T:
+    async def ask[T](self, question: Callable[[Address], Awaitable[T]], only: str = "") -> T:
         """Return the first answer of a server, or ask `only` that one. Raises NoDecision if there is no answer."""
         among = [each for each in self._failover.list_servers() if only in {"", str(each)}]
         try:
@@ -37,7 +34,7 @@ class ServerGroup:
         finally:
             self._log_changes()
 
-    async def ask_once(self, question: Callable[[Address], Awaitable[T]], user: str, only: str = "") -> T:
+    async def ask_once[T](self, question: Callable[[Address], Awaitable[T]], user: str, only: str = "") -> T:
         """Like `ask`, for a question that makes a phone ring, and may use up the request's time.
 
         It goes to the next server only if the network has refused it. A server without an answer is asked last from

@@ -156,7 +156,7 @@ def _parse_xml(data: bytes, bytes_max: int) -> Element:
     parser.CharacterDataHandler = builder.data
     try:
         parser.Parse(data, True)
-    except (expat.ExpatError, LookupError, ValueError):  # the last two for unknown encodings
+    except expat.ExpatError, LookupError, ValueError:  # the last two for unknown encodings
         raise Unreadable("it is not well-formed XML") from None
     return builder.close()
 

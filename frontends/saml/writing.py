@@ -7,7 +7,7 @@ import base64
 import zlib
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import UTC, datetime
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 from urllib.parse import urlencode
 
 from cryptography import x509
@@ -25,7 +25,7 @@ CLOCK_SKEW_S: Final = 60
 VALID_S: Final = 300
 INDEX_PREFIX: Final = "_s"
 _NAMESPACES: Final = {"samlp": PROTOCOL, "saml": ASSERTION, "md": METADATA, "ds": SIGNATURE}
-Element: TypeAlias = etree._Element  # noqa: SLF001 - lxml has no other name for it
+type Element = etree._Element  # noqa: SLF001 - lxml has no other name for it
 
 
 class Signer(NamedTuple):

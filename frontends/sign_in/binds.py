@@ -63,7 +63,7 @@ class BindDirectory:
     @classmethod
     def all_of(
         cls, tables: Sequence[LdapOptions], accesses: Sequence[LdapAccess], log: FilteringBoundLogger
-    ) -> list["BindDirectory"]:
+    ) -> list[BindDirectory]:
         def owns(index: int, name: str) -> bool:
             return responsible(tables, name) == index
 
@@ -231,7 +231,7 @@ class Binds:
         """Store a time unless the record has one, and return the stored one. None: the cluster has no room for it."""
         try:
             await self._cluster.put_continuation(record, str(now_s).encode(), seconds=seconds, request_id=record)
-        except (errors.InvalidArgument, errors.FailedPrecondition):  # the id was used with another time, or no room
+        except errors.InvalidArgument, errors.FailedPrecondition:  # the id was used with another time, or no room
             found = await self._cluster.find_continuation(record, record)
             return None if found is None else float(found)
         return now_s

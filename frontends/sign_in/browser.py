@@ -38,7 +38,7 @@ class WebSignIns(SharedSignIns):
         address: SignInAddress,
         turn: ProtocolTurn = _ANY_TURN,
         offered: frozenset[str] | None = None,
-    ) -> "BrowserSignIn":
+    ) -> BrowserSignIn:
         """The sign-in for one request, with that request's address. `offered` narrows the question's methods."""
         key = question.key or question.application
         methods = frozenset(question.methods) if offered is None else offered

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Awaitable
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from frontends.errors import ClusterOverloaded, NoDecision
 from watchword.client import Client
@@ -17,9 +17,6 @@ from watchword.errors import (
     WatchwordError,
 )
 from watchword.gateway_exemptions import EnrollmentStatus
-
-T = TypeVar("T")
-
 
 _STANDINGS = {"UNKNOWN_USER": EnrollmentStatus.UNKNOWN, "NOT_ENROLLED": EnrollmentStatus.NEVER_HAD_A_TOKEN}
 
@@ -91,7 +88,7 @@ class WatchwordCluster:
         )
 
 
-async def await_until(deadline: float, answer: Awaitable[T]) -> T:
+async def await_until[T](deadline: float, answer: Awaitable[T]) -> T:
     """Await an answer until `deadline` on the event loop's clock.
 
     Raises:

@@ -16,7 +16,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from enum import Enum, auto
 from math import inf
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from structlog.typing import FilteringBoundLogger
 
@@ -39,8 +39,6 @@ from watchword.access import Requirement
 from watchword.gateway_exemptions import NO_EXEMPTIONS, EnrollmentStatus, GatewayExemptions
 from watchword.methods import BY_PHONE, OATH_TOKEN, TEXT
 from watchword.ms_chap_calls import MsChapVerification
-
-T = TypeVar("T")
 
 STATUS_S_MAX: Final = 2.0
 TICK_S: Final = 0.1  # a server that misses half of its ticks is too busy to tell whether the nodes are silent
@@ -144,7 +142,7 @@ class Gateways(SharedSignIns):
         accesses: Sequence[LdapAccess],
         log: FilteringBoundLogger | None,
         bind_names: Sequence[str] = (),
-    ) -> "Gateways":
+    ) -> Gateways:
         """A directory with a service account also looks up the users whose passwords it doesn't check.
 
         `bind_names` are Watchword's own accounts in further directories.
@@ -165,7 +163,7 @@ class Gateways(SharedSignIns):
             FrontEndAdmission(log, tables),
         )
 
-    def dialog(self, sign_in: SignIn, gateway: Gateway, phones: PhoneOffer, *, change_pin: bool) -> "GatewayDialog":
+    def dialog(self, sign_in: SignIn, gateway: Gateway, phones: PhoneOffer, *, change_pin: bool) -> GatewayDialog:
         return GatewayDialog(
             sign_in,
             phones,
@@ -189,7 +187,7 @@ class GatewayDialog(SignInDialog):
     gateway: Gateway
     has_time: bool = True
 
-    def after_expired_password(self) -> "GatewayDialog":
+    def after_expired_password(self) -> GatewayDialog:
         """The dialog without any exemption. A PIN that is due waits for the next sign-in."""
         gateway = self.gateway._replace(fails_open=False, exemptions=NO_EXEMPTIONS)
         return replace(self, sign_in=self.sign_in.without_exemptions(), gateway=gateway, change_pin=False)
@@ -206,7 +204,7 @@ class GatewayDialog(SignInDialog):
         is_barred = await self.sign_in.from_directory(self.accounts.is_only_own(typed))
         return self.sign_in.refuse(OWN_ACCOUNT).because if is_barred else ""
 
-    async def ask_upstream(self, exchange: Callable[[], Awaitable[T]], *, is_forwarded: bool = False) -> T:
+    async def ask_upstream[T](self, exchange: Callable[[], Awaitable[T]], *, is_forwarded: bool = False) -> T:
         """Have another RADIUS server check the user. The protocol's `exchange` may return a RefusedPassword."""
         try:
             with self.sign_in.shared.admission.stepping_aside(UPSTREAM_S):
@@ -266,7 +264,7 @@ class GatewayDialog(SignInDialog):
                 **sign_in.origin(purpose),
             )
             required = await sign_in.await_before_deadline(call)
-        except (AmbiguousDomain, AmbiguousName, errors.InvalidArgument):
+        except AmbiguousDomain, AmbiguousName, errors.InvalidArgument:
             return None
         except NoDecision:
             if not self.gateway.fails_open:

@@ -67,7 +67,7 @@ class PagePasswords:
                 raise
             self._shared.log.warning("no_directory", why=str(error))
             found = RefusedPassword("bind_not_answered")  # another page would show that the account was found
-        except (NoDecision, errors.WatchwordError):
+        except NoDecision, errors.WatchwordError:
             await self._pace.wait(began_s, sign_in.shared.admission)
             raise
         if isinstance(found, RightPassword):

@@ -79,7 +79,7 @@ class SignInQuestion(msgspec.Struct, frozen=True, array_like=True):
     permanent_id: str = ""
     tab: str = ""
 
-    def with_arrival_time(self, now_s: float) -> "SignInQuestion":
+    def with_arrival_time(self, now_s: float) -> SignInQuestion:
         """The question with the time of its arrival, which never changes once it is set."""
         return msgspec.structs.replace(self, asked_s=self.asked_s or int(now_s))
 

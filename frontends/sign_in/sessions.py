@@ -34,7 +34,7 @@ class Passwords:
         self._application = SignInApplication(application, application, ALL, WaitingScreen.PAGE, needs_factor=True)
 
     @classmethod
-    def from_options(cls, option: LdapTables, place: Path, shared: WebSignIns, application: str) -> "Passwords":
+    def from_options(cls, option: LdapTables, place: Path, shared: WebSignIns, application: str) -> Passwords:
         """Create the checker from the `[ldap]` tables. Raises ConfigurationError."""
         return cls(Directories(tables_of(option), ldap_accesses(option, place), shared.log), shared, application)
 

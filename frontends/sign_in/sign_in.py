@@ -3,7 +3,7 @@
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, replace
 from enum import Enum, auto
-from typing import Any, Literal, NamedTuple, TypeVar, assert_never
+from typing import Any, Literal, NamedTuple, assert_never
 
 from structlog.typing import FilteringBoundLogger
 
@@ -35,7 +35,6 @@ from watchword.client import Client
 from watchword.methods import APP, OATH_TOKEN, PASSKEY
 from watchword.verification import Verification
 
-T = TypeVar("T")
 Purpose = Literal["resolve", "forward", "forwarded as", "assess", "exempt", "verify", "begin", "begin app", "pin"]
 
 
@@ -151,18 +150,18 @@ class SignIn:
             "request_id": self.turn.id_for(purpose),
         }
 
-    def with_user(self, user: str) -> "SignIn":
+    def with_user(self, user: str) -> SignIn:
         """The sign-in under the name that a directory or the cluster has given, unless that is empty."""
         return replace(self, user=user) if user and user != self.user else self
 
-    def without_exemptions(self) -> "SignIn":
+    def without_exemptions(self) -> SignIn:
         return replace(self, application=self.application._replace(needs_factor=True))
 
-    def until(self, deadline: float) -> "SignIn":
+    def until(self, deadline: float) -> SignIn:
         """The sign-in with an earlier deadline."""
         return replace(self, turn=self.turn._replace(deadline=min(deadline, self.turn.deadline or deadline)))
 
-    async def await_before_deadline(self, answer: Awaitable[T]) -> T:
+    async def await_before_deadline[T](self, answer: Awaitable[T]) -> T:
         return await (answer if self.turn.deadline is None else await_until(self.turn.deadline, answer))
 
     def refuse(self, why: str, account: RightPassword = NO_ACCOUNT) -> StepOutcome:
@@ -176,7 +175,7 @@ class SignIn:
         )
         return StepOutcome(Reject(), why)
 
-    async def from_directory(self, answer: Awaitable[T], account: RightPassword = NO_ACCOUNT) -> T:
+    async def from_directory[T](self, answer: Awaitable[T], account: RightPassword = NO_ACCOUNT) -> T:
         """Await a directory's answer about this user. An outage is recorded in the user's history, and raised."""
         try:
             return await self.await_before_deadline(answer)

@@ -34,7 +34,7 @@ def unpack_folder(name: str, value: bytes) -> dict[str, bytes]:
     """The files in the secret `name`, by their paths. Raises SiteError."""
     try:
         files = msgspec.msgpack.decode(value, type=dict[str, bytes])
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except msgspec.DecodeError, UnicodeDecodeError:
         raise SiteError(f"the secret {name} is not a folder", advice="store one with `secret set --file`") from None
     if not 0 < len(files) <= FILES_MAX or not all(map(_PATH.fullmatch, files)):
         raise SiteError(

@@ -11,7 +11,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from contextvars import ContextVar
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import Any, ClassVar, Final, Generic, NamedTuple
+from typing import Any, ClassVar, Final, NamedTuple
 from urllib.parse import urlencode
 
 from starlette.requests import Request
@@ -20,7 +20,7 @@ from starlette.routing import Route
 
 from frontends.web import languages
 from frontends.web.site import WebSite, to_base
-from frontends.web.visits import AVisit, Visits, put
+from frontends.web.visits import SealedVisit, Visits, put
 from watchword import errors
 
 LANGUAGE_S: Final = 365 * 86_400
@@ -30,7 +30,7 @@ ATTEMPT_MAX: Final = 64
 # which a link can't bring back.
 _query: Final[ContextVar[tuple[tuple[str, str], ...] | None]] = ContextVar("query", default=None)
 
-Answer = Callable[[Request, AVisit], Awaitable[Response]]
+type Answer[AVisit] = Callable[[Request, AVisit], Awaitable[Response]]
 Endpoint = Callable[[Request], Awaitable[Response]]
 
 
@@ -42,7 +42,7 @@ class RefusedForm(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class FormPages(ABC, Generic[AVisit]):
+class FormPages[AVisit: SealedVisit](ABC):
     """A service's pages. `service` is the folder of the templates. `done` and `wrong` map each `notice` to its text."""
 
     service: ClassVar[str]

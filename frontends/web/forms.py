@@ -9,7 +9,6 @@ import hashlib
 import hmac
 import time
 from collections.abc import Callable, Sequence
-from typing import TypeVar
 from urllib.parse import parse_qsl
 
 import msgspec
@@ -20,7 +19,6 @@ from starlette.requests import Request
 from frontends.sealing import seal, unseal
 
 FIELDS_MAX = 128
-T = TypeVar("T")
 
 
 class FormError(Exception):
@@ -97,7 +95,7 @@ class FormSealer:
         text = msgspec.msgpack.encode((int(self._now_s()) + seconds, value))
         return base64.urlsafe_b64encode(seal(self._keys[0], purpose.encode(), text, b"")).decode()
 
-    def open(self, purpose: str, sealed: str, kind: type[T]) -> T | None:
+    def open[T](self, purpose: str, sealed: str, kind: type[T]) -> T | None:
         """Return the value, or None if it has expired or was not sealed with these keys for this purpose."""
         try:
             data = base64.b64decode(sealed, altchars=b"-_", validate=True)

@@ -77,7 +77,7 @@ class SignInFlow:
         """Whether the pages can offer at least one of the question's methods."""
         return bool(await second_factor.possible(self._passkey_domain, question))
 
-    def exchange(self, request: Request, new: NewSignIn | None = None) -> AbstractAsyncContextManager["PageExchange"]:
+    def exchange(self, request: Request, new: NewSignIn | None = None) -> AbstractAsyncContextManager[PageExchange]:
         """Serve the request that begins a `new` sign-in, or else any request to `action`."""
         return PageExchange(self._context(request), new).serving()
 
@@ -95,7 +95,7 @@ class PageExchange:
         self._after_outage: FirstFactorStep | None = None
 
     @asynccontextmanager
-    async def serving(self) -> AsyncIterator["PageExchange"]:
+    async def serving(self) -> AsyncIterator[PageExchange]:
         """Keep the request's place in the admission until the service has responded, and complete that response."""
         context = self._context
         try:

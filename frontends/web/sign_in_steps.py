@@ -124,7 +124,7 @@ class PromptStep(_BrowserStep, frozen=True):
     def but(self, **changes: Any) -> Self:
         return replace(self, prompt=replace(self.prompt, **changes))
 
-    def without_phone(self, **changes: Any) -> "AskFactor":
+    def without_phone(self, **changes: Any) -> AskFactor:
         return AskFactor(self.question, replace(self.prompt, **changes))
 
 

@@ -81,7 +81,7 @@ class SigningKeys:
         """The claims of a token that one of the keys has signed, whether or not it has expired."""
         try:
             return jwt.decode(token, KeySet([each.key for each in self._keys]), algorithms=[ALGORITHM]).claims
-        except (JoseError, ValueError, TypeError, RecursionError):
+        except JoseError, ValueError, TypeError, RecursionError:
             return None
 
     def public_key_set(self) -> dict[str, Any]:
@@ -96,7 +96,7 @@ def read_key_file(spec: str, directory: Path, option: str) -> tuple[rsa.RSAPriva
     try:
         private = serialization.load_pem_private_key(data, None)
         certificates = x509.load_pem_x509_certificates(data)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         private = None
     if not isinstance(private, rsa.RSAPrivateKey) or private.key_size < KEY_BITS:
         raise ConfigurationError(

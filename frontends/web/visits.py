@@ -1,6 +1,6 @@
 """Stores a service's state between two pages in a cookie, so that the servers are stateless."""
 
-from typing import Generic, Protocol, Self, TypeVar
+from typing import Protocol, Self
 
 from starlette.requests import Request
 from starlette.responses import Response
@@ -20,10 +20,7 @@ class SealedVisit(Protocol):
     def but(self, **changes: object) -> Self: ...
 
 
-AVisit = TypeVar("AVisit", bound=SealedVisit)
-
-
-class Visits(Generic[AVisit]):
+class Visits[AVisit: SealedVisit]:
     """Seals visits into the session cookie `__Host-SERVICE`, which also expires after `seconds`.
 
     With a `path`, other services under the same host name don't receive it. Browsers then allow only `__Secure-`.

@@ -38,7 +38,7 @@ class Connection(HttpToolsProtocol):
         if not self.limit.count_opened(self._address):
             transport.abort()
 
-    def data_received(self, data: bytes) -> None:
+    def data_received(self, data: bytes | memoryview) -> None:
         self._incomplete_bytes += len(data)
         super().data_received(data)
         if self._incomplete_bytes > INCOMPLETE_BYTES_MAX and not self.transport.is_closing():
@@ -66,8 +66,7 @@ class Connection(HttpToolsProtocol):
     def on_headers_complete(self) -> None:
         self._has_headers = True
         self._incomplete_bytes = 0
-        hosts = sum(name == b"host" for name, _ in self.headers)
-        if hosts > 1 or (not hosts and self.parser.get_http_version() == "1.1") or not self.url.isascii():
+        if not self.url.isascii():
             raise InvalidRequest
         # No upgrade is offered. The parser skips the body of such a request, and would read it as the next request.
         is_upgrade = self.parser.should_upgrade()

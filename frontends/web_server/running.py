@@ -68,7 +68,7 @@ async def run(
             task.cancel()
 
 
-def server_of(app: ASGIApp, configuration: Configuration) -> "Server":
+def server_of(app: ASGIApp, configuration: Configuration) -> Server:
     """Build the HTTP server, and load its certificate and key."""
 
     class LimitedConnection(Connection):

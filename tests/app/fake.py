@@ -1,7 +1,5 @@
 """A substitute for the cluster behind the app. Real nodes are in test_browser.py."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """The app's pages in this process, with a substitute for the cluster."""
 
-from __future__ import annotations
-
 import html
 import re
 from pathlib import Path

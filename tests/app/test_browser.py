@@ -1,7 +1,5 @@
 """A phone with the app, in a real browser with a virtual authenticator, at a real node and two app programs."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -33,7 +33,7 @@ class Clock:
 class Sender:
     """Sends its requests to another sender, or has them answered after about `ANSWER_S`."""
 
-    def __init__(self, clock: Clock, share: float = CLIENT_SHARE, to: "Sender | None" = None) -> None:
+    def __init__(self, clock: Clock, share: float = CLIENT_SHARE, to: Sender | None = None) -> None:
         self.clock, self.to, self.batching = clock, to, Batching(share)
         self.unsent: list[tuple[float, Action]] = []
         self.unanswered = self.messages = 0

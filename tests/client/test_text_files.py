@@ -1,7 +1,5 @@
 """Files as people save them: marks, UTF-16, line ends, hidden endings, and the usual mistakes in TOML."""
 
-from __future__ import annotations
-
 import ssl
 from base64 import b64encode
 from pathlib import Path

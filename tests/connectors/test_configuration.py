@@ -1,7 +1,5 @@
 """Options and secrets of all connectors: each error names the option, and no message has a secret."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Errands: begun once, ended when their challenge is over, and finished after their own report."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, suppress
@@ -41,7 +39,7 @@ class Cluster:
     async def release_lease(self, _name: str, _epoch: int) -> None:
         pass
 
-    async def attend(self, _lease: object) -> AsyncGenerator[errands.Errand, None]:
+    async def attend(self, _lease: object) -> AsyncGenerator[errands.Errand]:
         while (errand := await self.errands.get()) is not None:
             yield errand
             self.errands.task_done()

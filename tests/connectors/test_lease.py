@@ -1,7 +1,5 @@
 """Work under a lease: it begins with the lease, and stops when the lease is lost. The clock is simulated."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Any, NoReturn

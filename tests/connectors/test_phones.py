@@ -1,7 +1,5 @@
 """Phone numbers as people, spreadsheets and other programs write them. No digit may ever be wrong."""
 
-from __future__ import annotations
-
 import phonenumbers
 import pytest
 from hypothesis import given, settings

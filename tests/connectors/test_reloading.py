@@ -1,7 +1,5 @@
 """The registry of what SIGHUP reloads, and the TLS contexts that connectors register in it."""
 
-from __future__ import annotations
-
 import gc
 import ssl
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """The console in a real browser, with a substitute for the cluster. test_helpdesk.py has real nodes."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Iterator

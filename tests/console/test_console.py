@@ -1,7 +1,5 @@
 """The console's pages in this process, with a substitute for the cluster."""
 
-from __future__ import annotations
-
 import base64
 import html
 import io

@@ -1,7 +1,5 @@
 """A helpdesk finds out why people can't sign in, and mends it: with a real browser, web program and nodes."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The console's pages, and signing in to them with and without a browser."""
 
-from __future__ import annotations
-
 from playwright.sync_api import Page
 
 from tests.support.console.fake import CODE, FakeConsoleCluster

@@ -33,7 +33,7 @@ def test_after_a_power_cut_at_any_step_the_log_is_damaged_as_before_or_complete(
         finished = cut_power_after(history, operations)
         try:
             again = history.open()
-        except (Damaged, JournalLost):
+        except Damaged, JournalLost:
             assert not finished, "a rebuilt log is complete"
             continue
         whole = again.base_index == after

@@ -1,7 +1,5 @@
 """A cluster with an archive, and the state that can be restored from it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Clusters that end with the test."""
 
-from __future__ import annotations
-
 from tests.support.client.transports import as_users_program
 from tests.support.end_to_end.fixtures import start
 

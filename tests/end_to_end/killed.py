@@ -4,8 +4,6 @@ After each run it prints `killed` or `done CODE`, and waits for a line, so that 
 is a fork of this process, which has imported all modules.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

@@ -1,7 +1,5 @@
 """Reads events from a node's log."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

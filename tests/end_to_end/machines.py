@@ -1,7 +1,5 @@
 """Nodes with an address each, set up as an operator does it: `init`, `invite`, `join`, `serve`."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -1,7 +1,5 @@
 """Runs the commands of a restore."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """Runs the commands of docs/by-hand.md on loopback. Only addresses, paths and the moment are replaced."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

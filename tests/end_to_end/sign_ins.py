@@ -1,7 +1,5 @@
 """Signs users in at a development cluster, by a call or continuously."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import secrets

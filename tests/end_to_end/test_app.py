@@ -1,7 +1,5 @@
 """The authenticator app on three real nodes: what is asked at one is answered at another, with the leader killed."""
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 from collections.abc import AsyncIterator, Callable

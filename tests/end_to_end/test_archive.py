@@ -1,7 +1,5 @@
 """The archive of real nodes has acknowledged changes within seconds, and sign-ins never wait for it."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Backups from real nodes during sign-ins include everything that was acknowledged before."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import shutil

@@ -1,7 +1,5 @@
 """Nodes and `up` refuse bad input with one line and an exit code, and change no data."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

@@ -1,7 +1,5 @@
 """Sign-ins by call: real nodes, the real connector, and simulated telephones over SIP."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

@@ -1,7 +1,5 @@
 """Connectors and leaders that end or pause in the middle of a call: nobody is accepted by it, no phone rings twice."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import secrets

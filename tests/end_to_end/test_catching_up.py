@@ -1,7 +1,5 @@
 """A node that was stopped catches up, with a snapshot if its peers no longer keep the entries that it lacks."""
 
-from __future__ import annotations
-
 import asyncio
 import signal
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Certificates in real processes: clients are added and revoked, and nodes renew their own certificates under load."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import ssl

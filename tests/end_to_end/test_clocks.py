@@ -1,7 +1,5 @@
 """A node's clock jumps while it runs."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from pathlib import Path

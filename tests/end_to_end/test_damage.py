@@ -1,7 +1,5 @@
 """Damage to the files of running and stopped nodes, with real processes and sign-ins all the time."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import json

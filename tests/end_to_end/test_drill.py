@@ -1,7 +1,5 @@
 """A restore drill beside a real cluster checks the restore, changes nothing, and leaves no files."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil
@@ -99,7 +97,7 @@ async def test_a_drill_beside_three_running_nodes(start: Start, places: Path) ->
         while process.process.poll() is None:
             try:
                 connections = node.net_connections("inet")
-            except (psutil.NoSuchProcess, psutil.AccessDenied):
+            except psutil.NoSuchProcess, psutil.AccessDenied:
                 break
             own |= {each.laddr for each in connections if each.status == psutil.CONN_LISTEN}
             # The restored node has accepted connections, and has opened none.

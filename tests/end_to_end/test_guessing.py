@@ -1,7 +1,5 @@
 """Many wrong guesses in parallel, at all nodes: the cluster checks no more of them than the lockout allows."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Callable, Sequence

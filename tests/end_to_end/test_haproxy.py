@@ -1,7 +1,5 @@
 """HAProxy in front of three nodes, as in docs/haproxy.cfg: nodes fail and stop, and no sign-in does."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

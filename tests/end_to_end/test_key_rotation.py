@@ -1,7 +1,5 @@
 """Key rotation on real nodes, as docs/keys-and-certificates.md describes it, while people sign in."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import shutil

@@ -1,7 +1,5 @@
 """Commands killed at each of their disk operations leave the old or the new files, and never half of them."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

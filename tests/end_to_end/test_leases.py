@@ -1,7 +1,5 @@
 """Two connectors and three nodes, whose leader is killed: one connector at a time has the lease."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import subprocess

@@ -1,7 +1,5 @@
 """A load balancer's address in front of all nodes. The site file or `--host` puts it into their certificates."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """Adding, replacing and removing nodes, with real processes."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 import socket

@@ -1,7 +1,5 @@
 """Monitoring of three real nodes: metrics, health checks, and each node's audit trail."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -1,7 +1,5 @@
 """More sign-ins than a node can answer: it refuses some of them, answers the others, and recovers."""
 
-from __future__ import annotations
-
 import asyncio
 import ssl
 from collections import Counter

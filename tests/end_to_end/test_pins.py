@@ -1,7 +1,5 @@
 """PINs, recovery codes and bypasses on three nodes, with the real hash."""
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 from collections.abc import Callable

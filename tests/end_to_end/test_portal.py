@@ -1,7 +1,5 @@
 """One mailed link, pressed in thirty browsers at once, by way of three nodes."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """A sign-in wakes a phone: three real nodes, the connector as a process, and a push service of the test's own."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from pathlib import Path

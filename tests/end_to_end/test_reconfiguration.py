@@ -1,7 +1,5 @@
 """An operator edits the configuration of a running node, and sees waiting changes and errors in `status`."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from collections.abc import Callable

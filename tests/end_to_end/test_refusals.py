@@ -1,7 +1,5 @@
 """Forbidden and wrong requests to a real cluster: each gets one line with advice, and changes nothing."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from collections.abc import Callable

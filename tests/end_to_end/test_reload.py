@@ -1,7 +1,5 @@
 """SIGHUP makes every server reopen its log and reload its certificates, and certificates that expire are reported."""
 
-from __future__ import annotations
-
 import os
 import pty
 import signal

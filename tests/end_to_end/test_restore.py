@@ -1,7 +1,5 @@
 """A lost cluster is restored up to the recovery point, and accepts no code twice."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

@@ -1,7 +1,5 @@
 """Every procedure of docs/by-hand.md, with the commands as they are printed there."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

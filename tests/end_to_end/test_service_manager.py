@@ -1,7 +1,5 @@
 """A node reports to systemd that it is ready, alive and stopping, and gets its key as a credential."""
 
-from __future__ import annotations
-
 import os
 import signal
 import socket

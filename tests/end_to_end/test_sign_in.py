@@ -1,7 +1,5 @@
 """Enrollment and sign-in on three nodes, while nodes are killed and restarted."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 from collections.abc import Callable

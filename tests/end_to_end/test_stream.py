@@ -1,7 +1,5 @@
 """No sign-in on a stream fails while one node is killed and another one is stopped."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

@@ -1,7 +1,5 @@
 """Texts with three real nodes, a connector and a provider: begun at one node, typed at another, the leader killed."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

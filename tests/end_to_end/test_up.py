@@ -1,7 +1,5 @@
 """`watchword up` that cannot start prints one line, and starts nothing."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

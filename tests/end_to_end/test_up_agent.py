@@ -1,7 +1,5 @@
 """`watchword up` runs the services of the site file with an agent."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import shutil

@@ -1,7 +1,5 @@
 """A rolling upgrade to the next command version and back, under load, as in docs/upgrade.md."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Iterator, Sequence

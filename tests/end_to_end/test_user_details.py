@@ -3,8 +3,6 @@
 All servers are real. The leader and the working connector are killed meanwhile.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

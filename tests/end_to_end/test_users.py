@@ -1,7 +1,5 @@
 """`watchword user` on a real cluster."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from collections.abc import Callable

@@ -146,7 +146,9 @@ async def test_two_copies_behind_haproxy_lose_no_user_to_a_killed_leader_or_a_ba
         shop = await enter(Client(load_profile(profile), timeout_s=30))
         customers = Customers()
         halves = [[str(number) for number in range(first, USERS, 2)] for first in (0, 1)]
-        await asyncio.gather(*map(customers.sign_up, copies, halves), disturb(fleet, customers.apps, tmp_path))
+        await asyncio.gather(
+            *map(customers.sign_up, copies, halves, strict=True), disturb(fleet, customers.apps, tmp_path)
+        )
 
         receipts = []
         for name in ("0", "0", "1"):
@@ -159,7 +161,7 @@ async def test_two_copies_behind_haproxy_lose_no_user_to_a_killed_leader_or_a_ba
         fleet.start(leader)
         await fleet.serving()
 
-        signing_in = map(customers.sign_in, copies, reversed(halves))
+        signing_in = map(customers.sign_in, copies, reversed(halves), strict=True)
         await asyncio.gather(*signing_in, disturb(fleet, customers.signed_in, tmp_path))
         assert customers.signed_in == Counter(map(str, range(USERS)))
         page = await operator.list_users(application="shop", page_size=USERS)

@@ -1,7 +1,5 @@
 """The states of challenges: each state with each event, and the rules for the backup phone."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """Disks whose power can be cut. A test mounts them, and unmounts them at its end."""
 
-from __future__ import annotations
-
 import ctypes.util
 import fcntl
 import json

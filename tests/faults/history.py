@@ -1,7 +1,5 @@
 """One test run with real nodes: faults strike one after another under load. After each, all nodes must recover."""
 
-from __future__ import annotations
-
 import logging
 import time
 from collections import Counter

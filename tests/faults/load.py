@@ -1,7 +1,5 @@
 """Front ends that sign users in all the time, with right, wrong and used codes, and record all answers."""
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 import time

@@ -4,8 +4,6 @@ If a majority still works, the function waits until clients have got further ans
 long enough on slow machines, too.
 """
 
-from __future__ import annotations
-
 import asyncio
 import signal
 from collections.abc import Awaitable, Callable

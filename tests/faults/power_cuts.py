@@ -8,8 +8,6 @@ between runs.
 
 # ruff: noqa: T201
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json

@@ -1,7 +1,5 @@
 """A cluster of real processes. Each node has its own disk, whose power can be cut."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 import signal

@@ -1,7 +1,5 @@
 """Checks of a record of operations: simple rules for codes, requests and users, and linearizability."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 

@@ -6,8 +6,6 @@ processes differs. After a failure, the directory with the logs and the record i
 
 # ruff: noqa: T201
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json

@@ -1,7 +1,5 @@
 """Users who sign in all the time, and a ledger of the acknowledged writes that the cluster must keep."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace

@@ -3,8 +3,6 @@
 The front ends pause only after each recovery, while the nodes' digests are compared.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from random import Random
 

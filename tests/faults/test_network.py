@@ -1,7 +1,5 @@
 """The faults of the tests' network take effect, and closing the network leaves nothing behind."""
 
-from __future__ import annotations
-
 import socket
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Power cuts of real nodes on real files: unsynced data is lost, but no acknowledged write is."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial

@@ -1,7 +1,5 @@
 """The checks of a record accept a good one, and find each kind of violation."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.faults.load import LEASE_TTL_MS

@@ -1,7 +1,5 @@
 """The summary of a long run."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 

@@ -1,7 +1,5 @@
 """The tests' file system loses unsynced data at a power cut, and nothing else."""
 
-from __future__ import annotations
-
 import errno
 import os
 from collections.abc import Callable, Iterator

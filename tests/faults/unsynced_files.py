@@ -12,8 +12,6 @@ It keeps its files in memory until it is unmounted. Write one command at a time 
 Reading `.power` gives the counters as one line of JSON.
 """
 
-from __future__ import annotations
-
 import errno
 import json
 import os

@@ -4,8 +4,6 @@ Data is durable after a sync of its file. A name that was made, moved, linked or
 directory. Many file systems keep more, but none promises more. So here, a sync of a new file does not keep its name.
 """
 
-from __future__ import annotations
-
 import errno
 import itertools
 import os

@@ -15,8 +15,6 @@
 about a second. Restart the services yourself.
 """
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import os

@@ -124,7 +124,7 @@ class _Frame:
     remembered: Remembered
     first: int  # the position of the first operation with an answer that is not completed
     by: int  # the operation that led to this configuration
-    onwards: Iterator["_Frame"] | None = None
+    onwards: Iterator[_Frame] | None = None
 
 
 class _Search:

@@ -25,7 +25,7 @@ class Script:
         id: str = "",  # noqa: A002 (the word for it)
         at: Sequence[float] = (),
         **asked: Value,
-    ) -> "Script":
+    ) -> Script:
         began, ended = at or (self._now, self._now + 1)
         self._now = max(self._now, ended + 1)
         if kind not in ("acquire", "renew", "release", "settings"):
@@ -36,7 +36,7 @@ class Script:
         )
         return self
 
-    def known(self, *tokens: str) -> "Script":
+    def known(self, *tokens: str) -> Script:
         self("add_user", "OK")
         for token in tokens:
             self("add_token", f"OK {token}", token=token, hotp=not token.startswith("clock"))
@@ -52,12 +52,12 @@ class Script:
         id: str = "",  # noqa: A002 (the word for it)
         at: Sequence[float] = (),
         typed: str = "code",
-    ) -> "Script":
+    ) -> Script:
         code, hotp = f"{token} at {position}", not token.startswith("clock")
         return self(
             "verify", answer, by=by, id=id, at=at, code=code, token=token, position=position, hotp=hotp, typed=typed
         )
 
-    def guess(self, answer: str | None, *, at: Sequence[float] = ()) -> "Script":
+    def guess(self, answer: str | None, *, at: Sequence[float] = ()) -> Script:
         """A wrong code, another one each time."""
         return self("verify", answer, at=at, code=f"wrong {len(self.operations)}")

@@ -1,7 +1,5 @@
 """Mutants of what the audit trail records for an investigation, and of a command's default."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

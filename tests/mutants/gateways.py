@@ -1,7 +1,5 @@
 """Mutants for the guards of the RADIUS server and the plug-ins. The rows have the form of those in `promises`."""
 
-from __future__ import annotations
-
 from typing import Any
 from urllib.parse import unquote_plus
 

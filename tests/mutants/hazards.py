@@ -1,7 +1,5 @@
 """Mutants for the hazards in development/pysyncobj.md: each removes one remedy, and names the test that must fail."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 

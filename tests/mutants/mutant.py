@@ -1,7 +1,5 @@
 """A mutant: one safeguard removed from the product, the test that must fail, and the message it must fail with."""
 
-from __future__ import annotations
-
 import faulthandler
 import os
 import re

@@ -3,8 +3,6 @@
 Each row has the mutant's name, the promise that it breaks, its patch, the test, and a pattern for the failure message.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

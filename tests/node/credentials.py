@@ -1,7 +1,5 @@
 """A cluster's certificates for tests, and TLS contexts of its nodes."""
 
-from __future__ import annotations
-
 import ssl
 import tempfile
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Real links between nodes on loopback, which record what they receive."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import io

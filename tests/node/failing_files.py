@@ -1,7 +1,5 @@
 """This machine's disk, on which the n-th change fails or ends the process."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from datastore.errors import StorageFailed

@@ -1,7 +1,5 @@
 """The consensus of a cluster with one node, in this process."""
 
-from __future__ import annotations
-
 import io
 from pathlib import Path
 from random import SystemRandom

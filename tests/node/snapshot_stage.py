@@ -1,13 +1,10 @@
 """A node's data files, with a worker and a disk that the test controls."""
 
-from __future__ import annotations
-
 import io
 import os
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TypeVar
 
 from cluster.node.logs import make_logger
 from cluster.node.storage.data_files import DataFiles
@@ -17,8 +14,6 @@ from datastore.errors import DatastoreError, StorageFailed
 from datastore.files import RealFile, RealFiles
 from tests.support.node.directories import NOW, advance, append, close
 
-T = TypeVar("T")
-
 
 @dataclass
 class Worker:
@@ -26,7 +21,9 @@ class Worker:
 
     waiting: list[Callable[[], None]] = field(default_factory=list)
 
-    def __call__(self, work: Callable[[], T], then: Callable[[T], None], failed: Callable[[Exception], None]) -> None:
+    def __call__[T](
+        self, work: Callable[[], T], then: Callable[[T], None], failed: Callable[[Exception], None]
+    ) -> None:
         def run() -> None:
             try:
                 result = work()

@@ -1,7 +1,5 @@
 """The check of a directory of backups and archive files: gaps, damage, and the last entry that can be restored."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """The continuous archive holds every committed entry, also after changes of leader and failures of the disk."""
 
-from __future__ import annotations
-
 import pytest
 
 from cluster.node.backup.archiver import FAILING, HANGING, TAKE_OVER_S

@@ -1,7 +1,5 @@
 """Files with wrong names in a directory of backups. Anyone who can write there can make them."""
 
-from __future__ import annotations
-
 import pytest
 
 from cluster.node.backup.archiver import SUSPECT

@@ -1,7 +1,5 @@
 """Scheduled backups: one node writes, verifies and prunes them, and a crash at any step leaves no incomplete file."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """A running node's certificate: renewed in time, replaced by an operator, or refused."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, MutableMapping
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Certificates of nodes and clients, and the check of a node's own certificate."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from pathlib import Path
 

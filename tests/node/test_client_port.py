@@ -1,12 +1,9 @@
 """The clients' port changes its certificate under load."""
 
-from __future__ import annotations
-
 import asyncio
 import ssl
 from collections.abc import AsyncIterator, Callable
 from pathlib import Path
-from typing import TypeAlias
 
 import grpc
 import pytest
@@ -31,7 +28,7 @@ from watchword.internal_client import InternalClient
 from watchword.profile import Profile
 from watchword.v1 import backup_pb2_grpc, events_pb2_grpc
 
-Watch: TypeAlias = "aio.UnaryStreamCall[health_pb2.HealthCheckRequest, health_pb2.HealthCheckResponse]"
+type Watch = aio.UnaryStreamCall[health_pb2.HealthCheckRequest, health_pb2.HealthCheckResponse]
 MEMBER_ID = "d0" * 16
 CLUSTER = TestCluster.make(CLUSTER_ID)
 FRONTEND = issue_client(CLUSTER.issuing, client_identity(CLUSTER_ID, "frontend"), system_wall_ms())

@@ -1,7 +1,5 @@
 """When a node trusts its wall clock."""
 
-from __future__ import annotations
-
 import pytest
 
 from cluster.node.clock import AHEAD_MAX_MS, NodeClock, check_lone_start, log_ahead_ms, log_ahead_text

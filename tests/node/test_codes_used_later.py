@@ -1,7 +1,5 @@
 """A restore to an earlier moment drops later entries, but codes that were used in them stay invalid."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from base64 import b32encode

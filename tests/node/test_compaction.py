@@ -1,7 +1,5 @@
 """Which log entries are removed from memory, and which stay."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

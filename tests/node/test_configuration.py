@@ -1,7 +1,5 @@
 """A node's configuration file: defaults, and the errors that name the wrong option."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

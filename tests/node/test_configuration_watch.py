@@ -1,7 +1,5 @@
 """Changes of the configuration while a node runs: applied, reported as waiting for a restart, or refused."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import msgspec

@@ -1,7 +1,5 @@
 """The consensus of a single node with real files and sockets, and how each kind of failure stops it."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import os

@@ -1,7 +1,5 @@
 """Pages of an audit trail, newest first: together they have what a search from the beginning finds."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from itertools import count
 from pathlib import Path

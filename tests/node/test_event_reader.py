@@ -1,7 +1,5 @@
 """Reading an audit trail while it is written: filters, following, rotated and removed files, and names."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import AsyncIterator

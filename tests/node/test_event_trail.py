@@ -1,7 +1,5 @@
 """The files of an audit trail: appending, rotation, repair after a crash, and verification."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

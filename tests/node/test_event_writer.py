@@ -1,7 +1,5 @@
 """Events reach the trail exactly once, despite crashes, failing disks, snapshots and full queues."""
 
-from __future__ import annotations
-
 import random
 import threading
 from collections.abc import Sequence

@@ -3,7 +3,7 @@
 import random
 from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import TypeVar, cast
+from typing import cast
 
 import pytest
 from structlog.typing import FilteringBoundLogger
@@ -32,7 +32,6 @@ from datastore.keys import KeyEncryptionKey, KeyRing, new_data_key, new_kek
 from tests.support.datastore.memory_files import MemoryFiles
 from tests.support.state.fixtures import CLUSTER_ID, OPERATOR, START_MS, new_state
 
-T = TypeVar("T")
 MEMBER = "0a" * 16
 NODE = f"watchword://{CLUSTER_ID}/node/{MEMBER}"
 IDENTITY = Identity(CLUSTER_ID, 1, "1c" * 16)
@@ -57,7 +56,9 @@ class Quiet:
 class Direct:
     """A worker that runs its work at once, in the caller's thread."""
 
-    def __call__(self, work: Callable[[], T], then: Callable[[T], None], failed: Callable[[Exception], None]) -> None:
+    def __call__[T](
+        self, work: Callable[[], T], then: Callable[[T], None], failed: Callable[[Exception], None]
+    ) -> None:
         try:
             result = work()
         except DatastoreError as error:

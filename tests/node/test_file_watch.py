@@ -1,7 +1,5 @@
 """When a node checks its files: at once if the operating system reports a change, and at regular intervals."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import io

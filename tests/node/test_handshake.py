@@ -1,7 +1,5 @@
 """Frames and introductions: any bytes are read or refused."""
 
-from __future__ import annotations
-
 import contextlib
 import struct
 from dataclasses import replace

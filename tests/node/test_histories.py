@@ -3,8 +3,6 @@
 The nodes are the product's archiver and schedule on real states, with a folder in memory and a clock that tests set.
 """
 
-from __future__ import annotations
-
 import random
 import re
 from dataclasses import dataclass

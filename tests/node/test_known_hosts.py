@@ -1,7 +1,5 @@
 """Handshakes cost time of the loop that votes: strangers get little of it."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """Good copies among a stopped node's files, and the commands to recover."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Real connections between two and three nodes on loopback, and what strangers can do to them."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import socket

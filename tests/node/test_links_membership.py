@@ -1,7 +1,5 @@
 """Connections while members come and go: who was removed, who is not known yet, and who is there twice."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """The lines of the log, and the values that never appear in them."""
 
-from __future__ import annotations
-
 import errno
 import io
 import json

@@ -1,7 +1,5 @@
 """The steps from the present configuration to the members that the state's records ask for."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

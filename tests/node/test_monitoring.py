@@ -1,7 +1,5 @@
 """Health checks, metrics and audit trail of a single node: normally, with a full disk, and after a failure."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import AsyncIterator
 from http import HTTPStatus

@@ -1,7 +1,5 @@
 """Connections never use up the open files that the node itself needs."""
 
-from __future__ import annotations
-
 import resource
 from collections.abc import Callable
 

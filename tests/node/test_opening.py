@@ -1,7 +1,5 @@
 """A start opens a node's files, and refuses damaged, foreign and missing ones."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Replaying log entries gives the state that every node had at the wanted moment."""
 
-from __future__ import annotations
-
 import pytest
 
 from cluster.node.errors import DataRefusedError, NewerDataError

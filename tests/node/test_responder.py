@@ -1,7 +1,5 @@
 """The HTTP server of the metrics port: it serves its pages and refuses everything else."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import socket

@@ -1,7 +1,5 @@
 """A restore creates a complete node of a new incarnation, or none."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import ssl

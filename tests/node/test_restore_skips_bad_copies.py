@@ -1,7 +1,5 @@
 """A restore skips copies that can't be read, if another copy is good."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

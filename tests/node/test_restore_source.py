@@ -1,7 +1,5 @@
 """The sources of a restore: files, directories of stopped nodes, and directories of backups and archive files."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

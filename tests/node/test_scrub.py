@@ -1,7 +1,5 @@
 """A running node finds damage to its files, reports it, and repairs the files without losing data."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 import json

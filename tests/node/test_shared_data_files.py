@@ -1,7 +1,5 @@
 """Peers download data files in parts, while the node writes newer ones."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from tests.node.snapshot_stage import FullDisk, Stage

@@ -1,7 +1,5 @@
 """The last time in a single node's data, with which its clock is compared at the start."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A running node writes data files, sends them to peers, and installs those of peers."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """What the state machine adapter passes on, in which order, and how a newer command ends its service."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import pytest

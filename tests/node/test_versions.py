@@ -1,7 +1,5 @@
 """A node reports what it can apply, and the leader's node raises the cluster's command version."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

@@ -1,7 +1,5 @@
 """The status of a lone node, and of one of three whose peers are not there."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """An audit trail on disk, with its reader."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from cluster.node.events.reader import TrailReader

@@ -1,7 +1,5 @@
 """Whatever applications and plug-ins send, the answer is one of those that are meant."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

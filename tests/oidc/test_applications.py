@@ -1,7 +1,5 @@
 """Three well-known libraries sign a person in: Authlib, openid-client, and mod_auth_openidc in a real Apache."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

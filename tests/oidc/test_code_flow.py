@@ -1,7 +1,5 @@
 """The code flow, by the checks of OpenID's "Basic OP" plan that fit a provider of second factors."""
 
-from __future__ import annotations
-
 import base64
 import json
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Requests that an application sends itself (RFC 9126): only after them, phones ring."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import httpx

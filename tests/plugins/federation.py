@@ -4,8 +4,6 @@ What they send each other is signed, and each checks what it gets. AD FS sends S
 same claims. The stand-in for the plug-in inside AD FS sends what privacyIDEA's provider 1.4 sends.
 """
 
-from __future__ import annotations
-
 import time
 from dataclasses import dataclass, field
 from typing import Any

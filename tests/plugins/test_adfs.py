@@ -1,7 +1,5 @@
 """The whole way of a sign-in with AD FS, for each way in which Watchword can be the second factor."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

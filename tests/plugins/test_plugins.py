@@ -1,7 +1,5 @@
 """The calls of plug-ins, with the fields and forms that each of them sends."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A new person with nothing but the mail, in a real browser, with real nodes, portals and authenticators."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import ssl

@@ -1,7 +1,5 @@
 """The portal's pages behind a link for choosing a PIN, with a substitute for the cluster."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from frontends.portal.notices import DONE, WRONG

@@ -1,7 +1,5 @@
 """The portal asks a real OpenLDAP server for the password, after the code."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Telephones, connectors and RADIUS servers around a real cluster, for sign-ins by call and by text."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager

@@ -1,7 +1,5 @@
 """Answers a RADIUS server's prompts, one after another."""
 
-from __future__ import annotations
-
 from tests.support.radius.asking import REPLY_MESSAGE, STATE, Gateway
 
 

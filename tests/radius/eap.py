@@ -1,7 +1,5 @@
 """EAP requests, as single packets and from `eapol_test`."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

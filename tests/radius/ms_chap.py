@@ -1,7 +1,5 @@
 """MS-CHAPv2 requests and answers, as a Windows gateway sees them."""
 
-from __future__ import annotations
-
 import secrets
 
 from pyrad.packet import AccessRequest, AuthPacket

@@ -1,7 +1,5 @@
 """Checks whether this machine lets a test create namespaces."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 

@@ -1,7 +1,5 @@
 """A real FreeRADIUS in the place of an organisation's NPS. It checks CHAP, MS-CHAPv2 and EAP, and needs no password."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from string import Template
 

@@ -1,7 +1,5 @@
 """A cluster's answers to calls, text messages and approvals."""
 
-from __future__ import annotations
-
 from watchword.challenge import Challenge
 
 CALL, TEXT, APP = "PHONE_CALL", "TEXT_MESSAGE", "APP"

@@ -3,8 +3,6 @@
 In network and mount namespaces of its own: `unshare --net --mount python -m tests.radius.strongswan DIR [METHOD]`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Accounting records are acknowledged and logged, or relayed to a real FreeRADIUS."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from pathlib import Path

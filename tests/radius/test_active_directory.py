@@ -1,7 +1,5 @@
 """People of a real Active Directory domain, run by Samba, by all names that Windows takes."""
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Encrypted attributes on their way from an upstream server to a gateway, compared with pyrad's own encryption."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from hypothesis import given

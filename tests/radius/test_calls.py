@@ -1,7 +1,5 @@
 """Sign-ins by call, text and app at RADIUS servers, with a real cluster and telephones that are called by SIP."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """RADIUS servers with a real cluster of three nodes, also while a node or a server is down."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import os

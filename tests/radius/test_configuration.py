@@ -1,7 +1,5 @@
 """The configuration. Each error is one line, and options that would accept anybody are refused."""
 
-from __future__ import annotations
-
 import json
 import re
 from ipaddress import ip_address, ip_network

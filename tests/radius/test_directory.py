@@ -1,7 +1,5 @@
 """Password checks by a directory, here a real OpenLDAP over TLS."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 from contextlib import closing

@@ -1,7 +1,5 @@
 """EAP with the client of Debian's eapoltest, which checks the proof and the keys, too."""
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 import sys

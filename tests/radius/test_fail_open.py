@@ -1,7 +1,5 @@
 """`on_unavailable = "accept"` applies if the cluster has no quorum or can't be reached, and not if it is busy."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Sign-ins with what people always typed, and with what gateways really send."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import socket

@@ -1,7 +1,5 @@
 """States whose large part is stored by the cluster. The cluster can't read it, and no sign-in succeeds without it."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 

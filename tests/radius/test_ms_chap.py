@@ -1,7 +1,5 @@
 """MS-CHAPv2 with the example of RFC 2759, section 9.2, and RFC 3079, section 3.5.3."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from tests.radius.ms_chap import hidden_request, microsofts_answer

@@ -1,7 +1,5 @@
 """The name under which the cluster is asked, if `[domains]`, a directory and an upstream server all have a say."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from pathlib import Path
 from types import SimpleNamespace

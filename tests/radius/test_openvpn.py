@@ -1,7 +1,5 @@
 """A VPN with Debian's own OpenVPN, its PAM plug-in and PAM's RADIUS client, as docs/gateways/openvpn.md sets it up."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import re

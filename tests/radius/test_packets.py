@@ -1,7 +1,5 @@
 """Valid packets (RFC 2865), arbitrary bytes, and the packets of a BlastRADIUS attack (CVE-2024-3596)."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address
 from pathlib import Path
 

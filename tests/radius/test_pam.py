@@ -1,7 +1,5 @@
 """Sign-ins through PAM's RADIUS client, which OpenVPN, SSH and sudo can use on Linux."""
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Calls and texts as a person at a VPN's prompt sees them, with a substitute for the cluster."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 from unittest.mock import AsyncMock

@@ -1,7 +1,5 @@
 """RadSec through a real radsecproxy with the manual's configuration. A second radsecproxy is the gateway."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import subprocess

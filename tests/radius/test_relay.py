@@ -1,7 +1,5 @@
 """Requests that only the organisation's own RADIUS server can check, with a real FreeRADIUS in its place."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The UDP server: one answer for each packet, many packets at a time, and no answer to unknown senders."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import secrets

@@ -1,7 +1,5 @@
 """Shared answers: a packet's password is checked once, however many servers receive the packet."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Sign-ins as a person at a VPN's prompt sees them, with a substitute for the cluster."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

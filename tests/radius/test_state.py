@@ -1,7 +1,5 @@
 """The State attribute of a challenge: which servers can open it, for which user and client, and for how long."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

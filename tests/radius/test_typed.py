@@ -1,7 +1,5 @@
 """What people type, and how gateways send it."""
 
-from __future__ import annotations
-
 import base64
 
 import pytest

@@ -1,7 +1,5 @@
 """Password checks by upstream RADIUS servers: a real FreeRADIUS, servers that are down, and forged answers."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The configuration of upstream servers, and a slow one."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass
 

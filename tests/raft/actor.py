@@ -1,7 +1,5 @@
 """One real cluster member on a disk in memory. Tests can inspect and delay its state machine and its snapshots."""
 
-from __future__ import annotations
-
 import hashlib
 import random
 from collections.abc import Callable, Sequence

@@ -3,8 +3,6 @@
 Each one puts the engine's own code in its place, or a simple but wrong solution.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -5,11 +5,9 @@ other members with `send`, and reads the frames sent to them with `sent`. Nothin
 `tick`, `sync`, `settle` and `run`.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterable
-from typing import Any, TypeVar
+from typing import Any
 
 from cluster.raft.engine import RaftSettings
 from cluster.raft.messages import Body, Frame, PreVote, PreVoteRequest, Vote, VoteRequest, encode
@@ -49,8 +47,6 @@ __all__ = [
 
 TICK = 0.01
 SETTINGS = RaftSettings()
-
-KindT = TypeVar("KindT")
 
 
 class Stage:
@@ -107,14 +103,14 @@ class Stage:
         assert not envelope, f"unknown fields {sorted(envelope)}"
         self[to].engine.receive(member(sender), encode(frame))
 
-    def sent(self, kind: type[KindT], to: str | None = None) -> list[KindT]:
+    def sent[KindT](self, kind: type[KindT], to: str | None = None) -> list[KindT]:
         """The message bodies of this kind on the network, oldest first."""
         return [body for body in self.bodies(to) if isinstance(body, kind)]
 
     def bodies(self, to: str | None = None) -> list[Body]:
         return [packet.body for packet in self.network if to in (None, packet.to)]
 
-    def last(self, kind: type[KindT], to: str | None = None) -> KindT:
+    def last[KindT](self, kind: type[KindT], to: str | None = None) -> KindT:
         return self.sent(kind, to)[-1]
 
     # -- time, disks and the network ---------------------------------------------------------------------------------

@@ -1,7 +1,5 @@
 """The behaviour of a cluster: elections, transfers of leadership, clocks, different states, and replication."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import pytest

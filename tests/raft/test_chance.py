@@ -1,7 +1,5 @@
 """A cluster under random network faults and power cuts: all members must apply the same entries."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

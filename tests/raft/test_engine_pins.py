@@ -1,7 +1,5 @@
 """Pins pysyncobj: its version, and the source of each method that this project replaces or relies on."""
 
-from __future__ import annotations
-
 import hashlib
 import importlib.metadata
 import inspect

@@ -1,7 +1,5 @@
 """A member acknowledges, counts and applies only synced entries. A power cut loses none of them."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """Elections, terms and votes, frames of unknown members, and transfers of leadership."""
 
-from __future__ import annotations
-
 import pytest
 
 from cluster.raft.errors import FrameRefused, RolledBack, SafetyViolation

@@ -1,7 +1,5 @@
 """Functions of pysyncobj that must stay unused, and how entries are proposed and applied."""
 
-from __future__ import annotations
-
 import contextlib
 import pickle
 import socket

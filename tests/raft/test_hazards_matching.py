@@ -1,7 +1,5 @@
 """How a follower matches its log with the leader's, and how a leader tracks its followers' logs."""
 
-from __future__ import annotations
-
 import pytest
 
 from cluster.raft.errors import FrameRefused, SafetyViolation

@@ -1,7 +1,5 @@
 """The transfer of snapshots, and compaction of the log."""
 
-from __future__ import annotations
-
 import hashlib
 
 import pytest

@@ -1,7 +1,5 @@
 """Compares `match` with a direct implementation of the Raft paper's AppendEntries, rules 2 to 4."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 import pytest

@@ -3,8 +3,6 @@
 Only one voter changes at a time. A change takes effect when it is in the log, and is undone if it is truncated.
 """
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """Encoding of frames and entries. Malformed bytes are refused."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgpack

@@ -1,7 +1,5 @@
 """The process pauses for a moment while an entry is appended."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.raft.stage import Stage, entry

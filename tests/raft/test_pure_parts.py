@@ -1,7 +1,5 @@
 """The pure parts of Raft: progress, votes, time stamps, agreement on digests, and peer histories."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

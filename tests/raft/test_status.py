@@ -1,7 +1,5 @@
 """The status that a member reports of itself and its peers."""
 
-from __future__ import annotations
-
 import pytest
 
 from cluster.raft.follower import STALLED_S

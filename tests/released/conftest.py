@@ -1,7 +1,5 @@
 """Clusters that releases stored."""
 
-from __future__ import annotations
-
 import fcntl
 from collections.abc import Iterator
 from pathlib import Path

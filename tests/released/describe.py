@@ -6,8 +6,6 @@ codes and the names of events. Internal calls are left out, with their messages 
 Each CALL counts as internal too.
 """
 
-from __future__ import annotations
-
 import ast
 import functools
 import importlib

@@ -4,8 +4,6 @@ With `--client PROFILE` instead of arguments it signs people in with the release
 for each line of standard input, which names a user, a passcode and whether to use the stream.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import sys

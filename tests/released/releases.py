@@ -1,7 +1,5 @@
 """A release's program and the cluster that it stored, unpacked, at the time at which the cluster was stopped."""
 
-from __future__ import annotations
-
 import gzip
 import json
 import lzma

@@ -1,7 +1,5 @@
 """What programs rely on in a release is still there: commands, options, messages, the client library, error reasons."""
 
-from __future__ import annotations
-
 import inspect
 import json
 import re

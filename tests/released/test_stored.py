@@ -1,7 +1,5 @@
 """What a release stored opens in this program: whole, unchanged, and everybody signs in."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import json

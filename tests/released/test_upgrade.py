@@ -1,7 +1,5 @@
 """Nodes of a release are upgraded one by one while its client signs people in, and no sign-in fails."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

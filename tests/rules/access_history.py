@@ -109,7 +109,7 @@ class AccessHistory:
         self.sessions = SessionHistory(org, self.seen)
 
     @asynccontextmanager
-    async def running(self, folder: Any) -> AsyncIterator["AccessHistory"]:
+    async def running(self, folder: Any) -> AsyncIterator[AccessHistory]:
         async with await asyncio.start_server(self.directory.serve, "127.0.0.1", 0) as server:
             await self._start(folder, server.sockets[0].getsockname()[1])
             yield self

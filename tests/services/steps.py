@@ -1,12 +1,9 @@
 """Runs stepwise work to its end."""
 
 from collections.abc import Generator
-from typing import TypeVar
-
-T = TypeVar("T")
 
 
-def done(work: Generator[None, None, T]) -> T:
+def done[T](work: Generator[None, None, T]) -> T:
     while True:
         try:
             next(work)

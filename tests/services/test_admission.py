@@ -24,7 +24,7 @@ class SkippedTime(selectors.SelectSelector):
         return super().select(0)
 
 
-def simulated(test: Callable[["Node"], Awaitable[None]]) -> Callable[[], None]:
+def simulated(test: Callable[[Node], Awaitable[None]]) -> Callable[[], None]:
     """A test that runs in simulated time."""
 
     def make_loop() -> asyncio.AbstractEventLoop:

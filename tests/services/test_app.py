@@ -1,7 +1,5 @@
 """The authenticator app over gRPC: one node without Raft, the real services, and phones with passkeys in software."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterator
 from typing import Any

@@ -1,7 +1,5 @@
 """The services for calls and texts, over gRPC: begin, wait, attend, report."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The Events service: roles, filters, names of users, and how a stream ends."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import AsyncGenerator, AsyncIterator
@@ -43,7 +41,7 @@ class Trail:
         self.closed = False
         self.ended = asyncio.Event()
 
-    async def read(self, wanted: Wanted, *, limit: int, follow: bool) -> AsyncGenerator[EventBatch, None]:
+    async def read(self, wanted: Wanted, *, limit: int, follow: bool) -> AsyncGenerator[EventBatch]:
         self.asked.append((wanted, limit, follow))
         try:
             for batch in self.batches:

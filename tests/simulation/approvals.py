@@ -47,7 +47,7 @@ _encode = msgspec.msgpack.Encoder().encode
 class Phones(Actor):
     """The phones of one person, behind two servers of the app. `client` is an operator and a front end."""
 
-    def __init__(self, client: Client, relays: list[Client], machines: list["Machine"], world: World) -> None:
+    def __init__(self, client: Client, relays: list[Client], machines: list[Machine], world: World) -> None:
         super().__init__(client, machines, Telephones(world), world)
         self.relays = relays
         self.made: dict[bytes, str] = {}  # the device of each code
@@ -153,7 +153,7 @@ class Phones(Actor):
         self.world.counts["questions answered"] += 1
 
 
-def begin_approvals(clients: Callable[[str], Client], machines: list["Machine"], world: World) -> list[Actor]:
+def begin_approvals(clients: Callable[[str], Client], machines: list[Machine], world: World) -> list[Actor]:
     phones = Phones(clients("app"), [clients(f"relay-{number}") for number in range(RELAYS)], machines, world)
     phones.start()
     return [phones]

@@ -40,7 +40,7 @@ class Checks:
     `on_first(index, applied, results)` is called once for each index, in order.
     """
 
-    def __init__(self, world: World, machines: Sequence["Machine"], voters: Sequence[str]) -> None:
+    def __init__(self, world: World, machines: Sequence[Machine], voters: Sequence[str]) -> None:
         self._world = world
         self._machines = machines
         self._voters = frozenset(voters)  # of the newest applied configuration
@@ -50,12 +50,12 @@ class Checks:
         self.log: dict[int, Applied] = {}
         self.on_first: Callable[[int, Applied, Results], None] = lambda index, applied, results: None
 
-    def part(self, machines: Sequence["Machine"]) -> None:
+    def part(self, machines: Sequence[Machine]) -> None:
         """From now on checks only these machines of a lost cluster, and no longer reports their log."""
         self._machines = tuple(machines)
         self.on_first = lambda index, applied, results: None
 
-    def applied(self, machine: "Machine", index: int, applied: Applied, results: Results) -> None:
+    def applied(self, machine: Machine, index: int, applied: Applied, results: Results) -> None:
         """Checks an entry that a machine has applied."""
         truth = self.log.get(index)
         if truth is not None:
@@ -77,7 +77,7 @@ class Checks:
             raise Violation(f"a stamp from the future was committed at index {index}")
         self.on_first(index, applied, results)
 
-    def installed(self, machine: "Machine", index: int, digest: bytes) -> None:
+    def installed(self, machine: Machine, index: int, digest: bytes) -> None:
         """Checks the state that a machine loaded from a snapshot, or from its data file at the start."""
         truth = self.log.get(index)
         if truth is not None and truth.digest != digest:
@@ -85,7 +85,7 @@ class Checks:
         if truth is None:
             raise Violation(f"{machine.name} loaded index {index}, which no machine applied")
 
-    def started(self, machine: "Machine", on_disk: Mapping[int, int]) -> None:
+    def started(self, machine: Machine, on_disk: Mapping[int, int]) -> None:
         """Checks that a restart lost no committed entry. `on_disk`: the terms of the synced entries, by index."""
         process = machine.process
         assert process is not None, "a machine that started is up"
@@ -93,7 +93,7 @@ class Checks:
         process.kept = max(committed, default=0)
         self._check_committed(machine, process, process.engine._core.commit_index)
 
-    def moved(self, machine: "Machine") -> None:
+    def moved(self, machine: Machine) -> None:
         """Runs all checks of one machine after each of its steps."""
         process = machine.process
         assert process is not None, "a machine that moved is up"
@@ -107,7 +107,7 @@ class Checks:
         if term is not None and self._leaders.setdefault(term, machine.name) != machine.name:
             raise Violation(f"{machine.name} and {self._leaders[term]} both lead in term {term}")
 
-    def _check_committed(self, machine: "Machine", process: "Process", commit_index: int) -> None:
+    def _check_committed(self, machine: Machine, process: Process, commit_index: int) -> None:
         """A machine never removes a committed entry, unless a snapshot contains it (Raft paper, sections 5.4 and 7).
 
         That holds even if the machine doesn't know yet that the entry is committed. Up to index `kept`, the machine's
@@ -123,7 +123,7 @@ class Checks:
             kept += 1
         process.kept = kept
 
-    def _check_matching(self, machine: "Machine", process: "Process") -> None:
+    def _check_matching(self, machine: Machine, process: Process) -> None:
         """Log matching: the same index and term mean the same entry, and the same entries before it (paper, figure 3).
 
         Compares synced entries only: a lone node may lose an unsynced entry with its term, and use that term again.

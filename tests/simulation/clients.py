@@ -51,9 +51,9 @@ class Call:
     identity: str
     request: Request
     started_s: float
-    done: Callable[["Call"], None]
+    done: Callable[[Call], None]
     answer: Answer | None = None
-    answered_by: "Machine | None" = None
+    answered_by: Machine | None = None
     refused: Code | None = None
     answered_s: float = 0.0
     closed: bool = False
@@ -80,9 +80,7 @@ class CallBook:
 class Client:
     """Sends requests and receives answers. `workload` chooses the requests."""
 
-    def __init__(
-        self, identity: str, world: World, odds: Odds, machines: Sequence["Machine"], book: "CallBook"
-    ) -> None:
+    def __init__(self, identity: str, world: World, odds: Odds, machines: Sequence[Machine], book: CallBook) -> None:
         self.identity = identity if "://" in identity else book.prefix + identity
         self._world = world
         self._odds = odds
@@ -131,22 +129,22 @@ class Client:
         with suppress(QueueFull):
             process.submit(packed, command_cost(packed), CALL_S, resolve)
 
-    def _any(self) -> "Machine":
+    def _any(self) -> Machine:
         """Any machine that was not removed: an operator takes removed ones out of the clients' profiles."""
         return self._random.choice([machine for machine in self._machines if not machine.retired])
 
     def _delay(self) -> float:
         return self._random.uniform(0.0002, 0.003)
 
-    def _try(self, call: Call, machine: "Machine") -> None:
+    def _try(self, call: Call, machine: Machine) -> None:
         call.tries += 1
         self._send(call, machine, call.tries)
         self._world.after(self._random.uniform(*TRY_S), self._give_up, call, call.tries)
 
-    def _send(self, call: Call, machine: "Machine", attempt: int) -> None:
+    def _send(self, call: Call, machine: Machine, attempt: int) -> None:
         self._world.after(self._delay(), self._arrive, call, machine, attempt)
 
-    def _arrive(self, call: Call, machine: "Machine", attempt: int) -> None:
+    def _arrive(self, call: Call, machine: Machine, attempt: int) -> None:
         refused = not self.faults_ended and self._odds.hits("connection_refused", self._random)
         self._world.counts["connection_refused"] += refused
         node = machine.process
@@ -163,7 +161,7 @@ class Client:
         else:
             self._propose(call, machine, node, packed, attempt)
 
-    def _propose(self, call: Call, machine: "Machine", node: "Process", packed: bytes, attempt: int) -> None:
+    def _propose(self, call: Call, machine: Machine, node: Process, packed: bytes, attempt: int) -> None:
         if machine.process is not node:
             self._retry_soon(call, attempt)
             return
@@ -176,13 +174,13 @@ class Client:
             self._world.counts["queue full"] += 1
             self._retry_soon(call, attempt)
 
-    def _answered(self, call: Call, machine: "Machine", attempt: int, outcome: Result | Unavailable) -> None:
+    def _answered(self, call: Call, machine: Machine, attempt: int, outcome: Result | Unavailable) -> None:
         if not self.faults_ended and self._odds.hits("answer_lost", self._random):
             self._world.counts["answer_lost"] += 1
             return
         self._world.after(self._delay(), self._receive, call, machine, attempt, outcome)
 
-    def _receive(self, call: Call, machine: "Machine", attempt: int, outcome: Result | Unavailable) -> None:
+    def _receive(self, call: Call, machine: Machine, attempt: int, outcome: Result | Unavailable) -> None:
         if isinstance(outcome, Result) and outcome.code is Code.STALE:
             call.outdone_s = self._world.now
         if isinstance(outcome, Unavailable) or call.request.must_rebuild(outcome) or outcome.code in PASSING:

@@ -92,7 +92,7 @@ class Cluster:
         machine.faults_ended = self.network.faults_ended
         return machine
 
-    def beside(self, founding: Founding, name: str) -> "Cluster":
+    def beside(self, founding: Founding, name: str) -> Cluster:
         """A restored cluster with one new machine, in the same network, while this one goes on."""
         other = copy(self)
         other.machines, other.former, other.founding = [], [], founding

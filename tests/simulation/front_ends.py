@@ -20,7 +20,7 @@ OBEYS = 0.7  # the share of users who change the PIN when they are asked to
 class FrontEnds:
     """`choices`: each request with its weight in the random choice."""
 
-    def __init__(self, workload: "Workload") -> None:
+    def __init__(self, workload: Workload) -> None:
         self._workload = workload
         self._random = workload.random
         self.choices: list[tuple[int, Callable[[Client, Person], None]]] = [

@@ -50,7 +50,7 @@ NEVER_MS = EPOCH_MS * 2
 class Helpdesk:
     """`choices`: each request with its weight in the random choice."""
 
-    def __init__(self, workload: "Workload") -> None:
+    def __init__(self, workload: Workload) -> None:
         self._workload = workload
         self._random = workload.random
         self._guests: dict[str, Client] = {}  # clients that were added, by name

@@ -4,8 +4,6 @@ A restore begins a new incarnation, which continues an earlier one from some ent
 by applying the log again up to there.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 

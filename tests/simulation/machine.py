@@ -47,7 +47,7 @@ class Machine:
         name: str,
         world: World,
         odds: Odds,
-        network: "Network",
+        network: Network,
         checks: Checks,
         founding: Founding,
         state: State | None = None,
@@ -307,7 +307,7 @@ class Machine:
             self._start_later()
         except RemovedFromCluster:
             self.retire()
-        except (Violation, QueueFull):
+        except Violation, QueueFull:
             raise
         except Exception as error:
             if not self._is_refused(error):

@@ -56,7 +56,7 @@ class MountWorker(Worker):
 class _Consensus:
     """The part of `Consensus` that the archive and the backups use."""
 
-    def __init__(self, process: "Process", proposals: NodeCommands) -> None:
+    def __init__(self, process: Process, proposals: NodeCommands) -> None:
         self._process = process
         self.own_proposals = proposals
 
@@ -86,8 +86,8 @@ class NodeBackups:
 
     def __init__(
         self,
-        machine: "Machine",
-        process: "Process",
+        machine: Machine,
+        process: Process,
         opened: OpenedNode,
         proposals: NodeCommands,
         mount: Mount,

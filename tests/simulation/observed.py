@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 class ObservedState:
     """The state to which a simulated node applies entries. `now` is the product's own state."""
 
-    def __init__(self, state: State, machine: "Machine") -> None:
+    def __init__(self, state: State, machine: Machine) -> None:
         self.now = state
         self._machine = machine
 

@@ -44,7 +44,7 @@ FILE_S = (0.0005, 0.05)  # how long one piece of work on data files takes
 class Process:
     """Everything that a node has in memory. It is lost when the process ends."""
 
-    def __init__(self, machine: "Machine") -> None:
+    def __init__(self, machine: Machine) -> None:
         self._machine = machine
         self._names, self._member_ids = machine.founding.names, machine.founding.member_ids
         self._soon: list[Callable[[], None]] = []
@@ -364,7 +364,7 @@ class NoLinks:
 class TraceLog:
     """Writes the node's log into the trace."""
 
-    def __init__(self, machine: "Machine") -> None:
+    def __init__(self, machine: Machine) -> None:
         self._machine = machine
 
     def info(self, event: str, **fields: object) -> None:

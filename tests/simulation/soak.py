@@ -28,7 +28,7 @@ STUCK_S = 600.0
 Message = tuple[int, Outcome | int | None]
 
 
-def _work(number: int, first: int, stride: int, seconds: float, news: "Queue[Message]") -> None:
+def _work(number: int, first: int, stride: int, seconds: float, news: Queue[Message]) -> None:
     """Runs in a process of its own: every `stride`-th seed until the time is over."""
     until = time.monotonic() + seconds
     seed = first + number

@@ -9,7 +9,7 @@ from copy import copy
 from functools import partial
 from pathlib import Path
 from random import Random
-from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from cluster.node.directory import DATA_FILE, journal_directory
 from cluster.node.repair_at_start import open_with_repair
@@ -38,7 +38,6 @@ if TYPE_CHECKING:
 DIRECTORY = Path("/node")
 KEEP = 2  # the number of data files: the current one and the one before it
 RECORD_BYTES_MAX = 1024 * 1024
-T = TypeVar("T")
 
 
 class Founding:
@@ -84,7 +83,7 @@ class Founding:
             settings=settings,
         )
 
-    def successor(self, identity: Identity, state: State, random: Random) -> "Founding":
+    def successor(self, identity: Identity, state: State, random: Random) -> Founding:
         """The founding of a restored cluster, with the newest key. It shares the names and members of earlier ones."""
         after = copy(self)
         after.identity, after.state = identity, state
@@ -113,7 +112,7 @@ class Founding:
         """The empty state of a machine that joins."""
         return build_joining_state(cluster=self.state.identity, members=members, root_certificate=b"")
 
-    def write(self, machine: "Machine", state: State) -> None:
+    def write(self, machine: Machine, state: State) -> None:
         """Writes a node's first files durably."""
         files, at = machine.files, state.position
         files.make_directory(str(DIRECTORY))
@@ -142,7 +141,7 @@ class Founding:
         files.sync_directory(str(DIRECTORY))
 
 
-def open_again(machine: "Machine") -> OpenedNode:
+def open_again(machine: Machine) -> OpenedNode:
     """Opens the node's directory, as the product does at each start."""
     founding = machine.founding
     kek, others = machine.keks[0], machine.keks[1:]
@@ -172,14 +171,16 @@ class Worker:
     Each piece takes some time; its effects happen either at the beginning or at the end of that time.
     """
 
-    def __init__(self, machine: "Machine", process: "Process", duration_s: Callable[[], float]) -> None:
+    def __init__(self, machine: Machine, process: Process, duration_s: Callable[[], float]) -> None:
         self._machine = machine
         self._process = process
         self._duration_s = duration_s
         self._queue: deque[tuple[Callable[[], Any], Callable[[Any], None], Callable[[Exception], None]]] = deque()
         self._busy = False
 
-    def __call__(self, work: Callable[[], T], then: Callable[[T], None], failed: Callable[[Exception], None]) -> None:
+    def __call__[T](
+        self, work: Callable[[], T], then: Callable[[T], None], failed: Callable[[Exception], None]
+    ) -> None:
         self._queue.append((work, then, failed))
         if not self._busy:
             self._begin()
@@ -192,7 +193,7 @@ class Worker:
 
     def _end(
         self,
-        ended: "WorkResult | None",
+        ended: WorkResult | None,
         work: Callable[[], Any],
         then: Callable[[Any], None],
         failed: Callable[[Exception], None],
@@ -207,7 +208,7 @@ class Worker:
             self._begin()
 
     @staticmethod
-    def _run(work: Callable[[], Any]) -> "WorkResult":
+    def _run(work: Callable[[], Any]) -> WorkResult:
         try:
             return WorkResult(work(), None)
         except DatastoreError as error:

@@ -1,7 +1,5 @@
 """The figures of many histories, added up during a soak, and over several soaks."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from pathlib import Path

@@ -66,7 +66,7 @@ class Telephones:
 
 
 class Actor:
-    def __init__(self, client: Client, machines: list["Machine"], telephones: Telephones, world: World) -> None:
+    def __init__(self, client: Client, machines: list[Machine], telephones: Telephones, world: World) -> None:
         self.client, self.machines, self.telephones, self.world = client, machines, telephones, world
         self.random: Random = world.random(f"{client.identity}/calls")
         self.stopped = False
@@ -171,7 +171,7 @@ class FrontEnd(Actor):
             self.after(0.5, lambda: self._await(challenge_id))
 
 
-def begin_calls(clients: Callable[[str], Client], machines: list["Machine"], world: World) -> list[Actor]:
+def begin_calls(clients: Callable[[str], Client], machines: list[Machine], world: World) -> list[Actor]:
     telephones = Telephones(world)
     callers = [Caller(clients(f"caller-{number}"), machines, telephones, world) for number in range(CALLERS)]
     front_end = FrontEnd(clients("phones"), machines, telephones, world)

@@ -33,7 +33,7 @@ class Workload:
         world: World,
         odds: Odds,
         book: CallBook,
-        machines: Sequence["Machine"],
+        machines: Sequence[Machine],
         index_of: Callable[[Call], int | None],
         settings: Settings,
     ) -> None:

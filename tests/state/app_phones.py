@@ -1,7 +1,5 @@
 """Phones with the authenticator app in short: the services' part of each command, and passkeys without mathematics."""
 
-from __future__ import annotations
-
 import msgspec
 
 from cluster.state.app import app_devices

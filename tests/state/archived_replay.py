@@ -17,7 +17,7 @@ def main() -> None:
     for position, records, steps, *_ in msgspec.msgpack.decode(sys.stdin.buffer.read()):
         try:
             state = apply.State.load(apply.Position(*position), map(tuple, records))
-        except (apply.DamagedState, apply.NewerState):
+        except apply.DamagedState, apply.NewerState:
             ends.append((b"", []))
             continue
         for name, arguments in steps:

@@ -50,7 +50,7 @@ class Log(NamedTuple):
     records_hash: bytes = b""
 
     @classmethod
-    def beginning_with(cls, state: State) -> "Log":
+    def beginning_with(cls, state: State) -> Log:
         at = state.position
         return cls((at.index, at.term, at.stamp_ms, at.running_digest), list(state.records()), [], b"")
 
@@ -118,7 +118,7 @@ def pytest_runtest_teardown(item: pytest.Item) -> None:
             continue
         try:
             digest, records_hash, outcomes = log.replay()
-        except (AssertionError, DamagedState, NewerCommand):
+        except AssertionError, DamagedState, NewerCommand:
             continue
         if digest == state.running_digest and not outcomes <= _outcomes:  # else the test did more than apply entries
             _kept.append(log._replace(digest=digest, name=item.name, records_hash=records_hash))

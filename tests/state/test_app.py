@@ -1,7 +1,5 @@
 """The authenticator app in the replicated state: activation, approvals, and everything that is refused."""
 
-from __future__ import annotations
-
 from typing import Final
 
 import pytest

@@ -1,7 +1,5 @@
 """Challenges in the replicated state: calls, texts, sessions, leases, PINs."""
 
-from __future__ import annotations
-
 import pytest
 
 from cluster.state import invariants

@@ -1,7 +1,5 @@
 """Sign-ins without a second factor: each needs a reason, and is in the trail."""
 
-from __future__ import annotations
-
 import pytest
 
 from cluster.state.core.records import Role

@@ -1,7 +1,5 @@
 """Limits of calls and texts: users, numbers, countries and pauses, also compared with a simple model."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 from hypothesis import given, settings

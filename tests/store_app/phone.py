@@ -4,8 +4,6 @@ It follows the protocol that privacyIDEA documents for its push tokens, without 
 privacyIDEA 3.14.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 from datetime import UTC, datetime, timedelta

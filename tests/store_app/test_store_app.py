@@ -1,7 +1,5 @@
 """A phone with privacyIDEA Authenticator at three real nodes, through the pages of `[app]` in this process."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections.abc import Callable

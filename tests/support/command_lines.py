@@ -1,7 +1,5 @@
 """Runs the manual's command lines in the test's process, in a directory and with an operator's profile."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from dataclasses import dataclass

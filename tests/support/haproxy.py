@@ -46,7 +46,7 @@ class Proxy:
         with socket.socket(socket.AF_UNIX) as asked:
             try:
                 asked.connect(str(self.admin))
-            except (FileNotFoundError, ConnectionRefusedError):
+            except FileNotFoundError, ConnectionRefusedError:
                 return {}
             asked.sendall(b"show stat\n")
             text = b"".join(iter(lambda: asked.recv(65536), b"")).decode()

@@ -1,7 +1,5 @@
 """Runs restore drills on a stopped node's files."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`watchword drill` without a cluster: steps, directory, comparisons and failures."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import gc

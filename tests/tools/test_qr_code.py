@@ -1,7 +1,5 @@
 """`token add` and `user activate` on a terminal of 80 × 24: everything is visible, and a scanner reads the QR code."""
 
-from __future__ import annotations
-
 import fcntl
 import os
 import pty

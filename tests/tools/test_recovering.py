@@ -1,7 +1,5 @@
 """`node recover` replaces the old files, and can be interrupted at any step."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from pathlib import Path
@@ -111,7 +109,7 @@ def test_an_interrupted_recovery_can_be_continued_and_never_starts_half_a_node(t
         shutil.copytree(node, started)
         try:
             half = opened(started)
-        except (DatastoreError, DataRefusedError):
+        except DatastoreError, DataRefusedError:
             pass  # the node refuses to start until the new data file has its name
         else:
             assert half.member_id in (old_id, new_id), "never old and new files mixed"

@@ -1,7 +1,5 @@
 """`watchword restore`: keys, addresses, the report, and the exit code of each error."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

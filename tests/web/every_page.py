@@ -3,8 +3,6 @@
 axe looks at the English pages only. The others must have the same elements, and fit a phone.
 """
 
-from __future__ import annotations
-
 import mimetypes
 import re
 from collections.abc import Iterator

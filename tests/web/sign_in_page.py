@@ -1,7 +1,5 @@
 """Steps through the sign-in page without a browser."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import httpx

@@ -1,7 +1,5 @@
 """People sign in to Microsoft with a real browser, while a node and a web program are killed."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

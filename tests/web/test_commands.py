@@ -1,7 +1,5 @@
 """`watchword web …`: the configuration, signing keys, and people at Microsoft, with a stand-in for Graph."""
 
-from __future__ import annotations
-
 import io
 import json
 import subprocess

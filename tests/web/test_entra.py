@@ -1,7 +1,5 @@
 """`[entra]`: the contract of Microsoft's external authentication methods, with a stand-in for Microsoft."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import os

@@ -1,7 +1,5 @@
 """No page of the portal or of a sign-in has a barrier that axe finds, is too wide, or needs a mouse."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The guard before all pages: where posts may come from, how large they are, how many, and what the log says."""
 
-from __future__ import annotations
-
 import json
 import socket
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """Every text that people read is translated."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

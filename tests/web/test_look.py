@@ -1,7 +1,5 @@
 """The organization's logo, accent color and help link: checked when they are set, and only data on pages."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 import re

@@ -1,7 +1,5 @@
 """Calls and texts on the page that Microsoft sends people to."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from html import unescape

@@ -1,7 +1,5 @@
 """What the sign-in page does with the cluster's answer to "what must this user do here?"."""
 
-from __future__ import annotations
-
 import re
 import time
 from pathlib import Path

@@ -144,7 +144,7 @@ async def tail(
     return ExitCode.OK
 
 
-async def _follow(session: Session, client: "InternalClient", position: "EventPosition") -> None:
+async def _follow(session: Session, client: InternalClient, position: EventPosition) -> None:
     """Print the events after a position, from any node that is current. Without a quorum, wait for one."""
     from watchword.event_follower import EventFollower
     from watchword.v1.events_pb2 import EventGap
@@ -261,7 +261,7 @@ class _Copies(NamedTuple):
             return "an option for off-site copies is given with --backups", "leave out one of them"
         return None
 
-    def keys(self, session: Session) -> "RestoreKeys":
+    def keys(self, session: Session) -> RestoreKeys:
         from tools.install import kits
         from tools.restore import restore_keys
 
@@ -273,7 +273,7 @@ class _Copies(NamedTuple):
 
 
 def _search_in_backups(
-    session: Session, request: "events_pb2.ReadEventsRequest", copies: _Copies, trace: bool
+    session: Session, request: events_pb2.ReadEventsRequest, copies: _Copies, trace: bool
 ) -> ExitCode:
     from cluster.node.errors import NodeError
     from cluster.node.restore.histories import HistorySelector
@@ -297,7 +297,7 @@ def _search_in_backups(
     return ExitCode.OK
 
 
-def _live(session: Session, request: "events_pb2.ReadEventsRequest", endpoint: str | None, trace: bool) -> ExitCode:
+def _live(session: Session, request: events_pb2.ReadEventsRequest, endpoint: str | None, trace: bool) -> ExitCode:
     import asyncio
 
     from tools.cluster import history
@@ -308,7 +308,7 @@ def _live(session: Session, request: "events_pb2.ReadEventsRequest", endpoint: s
 
         read = partial(trace_client, read)
 
-    async def ask() -> "Found":
+    async def ask() -> Found:
         async with session.client(endpoint=endpoint) as client:
             return await search_with_warnings(client, request, read)
 
@@ -320,7 +320,7 @@ def _live(session: Session, request: "events_pb2.ReadEventsRequest", endpoint: s
     return ExitCode.OK
 
 
-def print_found(session: Session, found: "Found", address: str, if_missing: str = "") -> None:
+def print_found(session: Session, found: Found, address: str, if_missing: str = "") -> None:
     from tools.cluster.history import missing_document, missing_line
     from watchword import addresses
 
@@ -357,9 +357,7 @@ def _print_narrow(session: Session, rows: list[tuple[str, ...]]) -> None:
         print(wrapper.fill("  ".join(map(one_line, filter(None, (*cells, source and f"({source})"))))))
 
 
-async def search_with_warnings(
-    client: "InternalClient", request: "events_pb2.ReadEventsRequest", read: "Read"
-) -> "Found":
+async def search_with_warnings(client: InternalClient, request: events_pb2.ReadEventsRequest, read: Read) -> Found:
     """Search the nodes' trails, and add warnings if nothing is found.
 
     The texts are first taken as they are: the trail also has names that no user has, and addresses of other forms.
@@ -490,11 +488,11 @@ def verify(
     return ExitCode.OK if result.intact else ExitCode.REJECTED
 
 
-def gap_document(gap: "events_pb2.EventGap") -> dict[str, Any]:
+def gap_document(gap: events_pb2.EventGap) -> dict[str, Any]:
     return {"kind": "gap", "from_index": gap.from_index, "to_index": gap.to_index}
 
 
-def build_event_document(event: "events_pb2.AuditEvent") -> dict[str, Any]:
+def build_event_document(event: events_pb2.AuditEvent) -> dict[str, Any]:
     from watchword.v1.authentication_pb2 import Decision, Reason
     from watchword.verification import name_of
 
@@ -524,7 +522,7 @@ def build_event_document(event: "events_pb2.AuditEvent") -> dict[str, Any]:
     }
 
 
-def change_of(kind: str, change: "events_pb2.ValueChange") -> dict[str, Any]:
+def change_of(kind: str, change: events_pb2.ValueChange) -> dict[str, Any]:
     old, new = (
         [subject_of(kind, f"{change.field}={text}").partition("=")[2] for text in side]
         if kind == "settings_changed"

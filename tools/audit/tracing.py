@@ -7,7 +7,7 @@ Each kind of event declares what it gives to whoever causes it (`Tracing`).
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import Final, TypeVar
+from typing import Final
 
 from cluster.state.app.records import ACTIVATION_MS
 from cluster.state.core.event_kinds import EVENT_KINDS, Tracing
@@ -27,14 +27,13 @@ _JOINED: Final = "a machine may have joined, and is not followed; check `watchwo
 _LINK: Final = "link"
 _MAIL: Final = "mail"
 _PHONES: Final = ("phone", "backup_phone")
-V = TypeVar("V")
 
 
 def _list_kinds(tracing: Tracing) -> frozenset[str]:
     return frozenset(name for name, kind in EVENT_KINDS.items() if kind.tracing is tracing)
 
 
-def _index_by_kind(values: Mapping[Tracing, V]) -> dict[str, V]:
+def _index_by_kind[V](values: Mapping[Tracing, V]) -> dict[str, V]:
     """Give each kind of event the value for the tracing that it declares, if there is one."""
     return {name: value for tracing, value in values.items() for name in _list_kinds(tracing)}
 

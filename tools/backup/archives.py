@@ -124,7 +124,7 @@ def _print_refusal(session: Session, code: int, word: str, error: Exception) -> 
     return code
 
 
-def _describe_checks(directory: Path, checked: "list[CheckedIncarnation]") -> list[str]:
+def _describe_checks(directory: Path, checked: list[CheckedIncarnation]) -> list[str]:
     if not checked:
         return [f"not good: {directory} has neither backups nor archives"]
     lines = []
@@ -161,7 +161,7 @@ def list_incarnations(directory: Path) -> list[dict[str, Any]]:
     return [_describe_holding(incarnation_files) for incarnation_files in holdings]
 
 
-def _describe_holding(incarnation_files: "IncarnationFiles") -> dict[str, Any]:
+def _describe_holding(incarnation_files: IncarnationFiles) -> dict[str, Any]:
     """Describe the files of one incarnation, as a row of `archive list --json`."""
     from datastore.backups.listing import find_bridging_index, find_gaps
 

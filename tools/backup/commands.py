@@ -195,7 +195,7 @@ def list_(session: Session, directory: FolderArgument = None) -> ExitCode:
     return ExitCode.OK
 
 
-def _describe_verification(backup: "ListedBackup", now_ms: int) -> str:
+def _describe_verification(backup: ListedBackup, now_ms: int) -> str:
     """Describe how and when a backup was verified. The text is shorter on a terminal, so that file names fit."""
     from tools.times import duration, moment
 
@@ -284,7 +284,7 @@ def prune(
 
 
 def _print_pruning(
-    session: Session, directory: Path, listed: "list[ListedBackup]", plan: "DirectoryPruningPlan", *, dry_run: bool
+    session: Session, directory: Path, listed: list[ListedBackup], plan: DirectoryPruningPlan, *, dry_run: bool
 ) -> None:
     from datastore.backups.listing import BACKUP_SUFFIX
     from datastore.backups.retention import Reason
@@ -324,7 +324,7 @@ def _print_pruning(
         )
 
 
-def _open_directory(directory: Path) -> "BackupFiles":
+def _open_directory(directory: Path) -> BackupFiles:
     """Check that a directory can be listed, and return the access to its files. Raises InvalidArgument."""
     from datastore.backups.files import BackupFiles
     from datastore.errors import DatastoreError, StorageFailed

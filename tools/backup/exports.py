@@ -91,7 +91,7 @@ async def create(
     return ExitCode.OK
 
 
-async def identity_of(client: "Client") -> "Identity":
+async def identity_of(client: Client) -> Identity:
     """Ask any node for the cluster's identity. Raises the last node's error if none answers."""
     from datastore.header import Identity
 

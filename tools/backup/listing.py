@@ -142,7 +142,7 @@ def _has_valid_records(files: Files, keys: KeyUnwrapper | None, path: str) -> bo
     try:
         if keys is not None:
             check_backup(files, path, keys)
-    except (DatastoreError, NodeError):
+    except DatastoreError, NodeError:
         return False
     return True
 

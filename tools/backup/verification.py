@@ -72,7 +72,7 @@ def verify_backup(path: Path, keys: KeyUnwrapper) -> VerificationResult:
     with Progress(f"verifying {path.name}") as progress:
         try:
             checked = check_backup(BackupFiles(path), str(path), keys, progress.part)
-        except (NotFound, StorageFailed):
+        except NotFound, StorageFailed:
             raise
         except WrongKey as error:
             return VerificationResult(VerifyCode.WRONG_KEY, "WRONG_KEY", format_with_advice(error))
@@ -99,6 +99,6 @@ def note_verification(path: Path, digest: str, *, opened: bool, sha256: str | No
             digest, sha256, call_as_folder_owner(path, os.stat).st_size, now_ms(), opened, *origin
         )
         write_record(files, str(path), record, os.urandom(8).hex())
-    except (DatastoreError, OSError):
+    except DatastoreError, OSError:
         return False
     return True

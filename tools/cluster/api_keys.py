@@ -90,7 +90,7 @@ async def add(
     return ExitCode.OK
 
 
-def storing_advice(key: "ApiKey") -> str:
+def storing_advice(key: ApiKey) -> str:
     return f"Store this key now: it can't be shown again. It expires at {moment(key.expires_ms)}."
 
 
@@ -124,7 +124,7 @@ async def revoke(session: Session, name: NameArgument) -> ExitCode:
     return ExitCode.OK
 
 
-def _document(key: "ApiKey") -> dict[str, Any]:
+def _document(key: ApiKey) -> dict[str, Any]:
     from watchword.v1.administration_pb2 import Role
     from watchword.verification import name_of
 

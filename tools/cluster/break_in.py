@@ -229,7 +229,7 @@ async def accept(session: Session, yes: YesOption = False) -> ExitCode:
     return ExitCode.OK if is_accepted else ExitCode.REJECTED
 
 
-def _check_list(kind: str, lists: "Collection[str]") -> None:
+def _check_list(kind: str, lists: Collection[str]) -> None:
     if kind not in lists:
         raise InvalidArgument("this command has no such list", advice=f"choose one of {', '.join(lists)}")
 
@@ -242,19 +242,19 @@ def _past(text: str, recorded_ms: int) -> int:
     return at_ms
 
 
-async def _open(client: "InternalClient") -> "GetBreakInResponse":
+async def _open(client: InternalClient) -> GetBreakInResponse:
     if not (found := await client.get_break_in()).recorded_ms:
         advice = "after a stolen disk, run `watchword break-in record`"
         raise FailedPrecondition("no break-in is on record", reason="NO_BREAK_IN", advice=advice)
     return found
 
 
-async def _names(client: "InternalClient", users: list[str] | None) -> set[str]:
+async def _names(client: InternalClient, users: list[str] | None) -> set[str]:
     """The stored names of these users. Raises NotFound, so that a typing error is not taken for finished work."""
     return {(await client.get_user(each)).user.user_id for each in users or ()}
 
 
-async def _plan(client: "InternalClient", also: list[str], of_group: str, names: set[str]) -> "list[ExposedOwner]":
+async def _plan(client: InternalClient, also: list[str], of_group: str, names: set[str]) -> list[ExposedOwner]:
     plan: list[ExposedOwner] = []
     after = b""
     with Progress("planning") as progress:

@@ -57,7 +57,7 @@ _LEFT_ALONE: Final = {
 }
 
 
-def _steps(found: "GetBreakInResponse") -> Iterator[tuple[str, list[str]]]:
+def _steps(found: GetBreakInResponse) -> Iterator[tuple[str, list[str]]]:
     """The heading and the commands of each list that has items."""
     for kind in NOUNS:
         if items := [each for each in found.items if each.kind == kind]:
@@ -66,16 +66,16 @@ def _steps(found: "GetBreakInResponse") -> Iterator[tuple[str, list[str]]]:
             yield heading, [_COMMANDS[kind]] if kind in _COMMANDS else [*own]
 
 
-def _next_command(found: "GetBreakInResponse") -> str | None:
+def _next_command(found: GetBreakInResponse) -> str | None:
     return next((commands[0] for _, commands in _steps(found)), None)
 
 
-def next_lines(found: "GetBreakInResponse") -> list[str]:
+def next_lines(found: GetBreakInResponse) -> list[str]:
     kept = KEPT_KEYS if found.keys_ms != found.recorded_ms else ()  # a restore records both at once
     return ["Next, run:", f"  {command}"] if (command := _next_command(found)) else ["Nothing is left to do.", *kept]
 
 
-def report_lines(found: "GetBreakInResponse") -> list[str]:
+def report_lines(found: GetBreakInResponse) -> list[str]:
     if not found.recorded_ms:
         return ["No break-in is on record."]
     began = moment(found.began_ms) or "unknown (set it with `watchword break-in began TIME`)"
@@ -94,20 +94,20 @@ def report_lines(found: "GetBreakInResponse") -> list[str]:
     return [*lines, FORGED, "", *next_lines(found)]
 
 
-def item_document(item: "BreakInItem") -> dict[str, Any]:
+def item_document(item: BreakInItem) -> dict[str, Any]:
     fields = ("user_id", "name", "detail", "added_ms")
     return {"list": item.kind} | {name: getattr(item, name) or None for name in fields}
 
 
-def build_break_in_document(found: "GetBreakInResponse", items: "Sequence[BreakInItem]") -> dict[str, Any]:
+def build_break_in_document(found: GetBreakInResponse, items: Sequence[BreakInItem]) -> dict[str, Any]:
     times = {name: getattr(found, name) or None for name in ("recorded_ms", "began_ms", "keys_ms")}
     return times | {"next": _next_command(found), "items": [*map(item_document, items)]}
 
 
-def print_items(output: Output, items: "Sequence[BreakInItem]") -> None:
+def print_items(output: Output, items: Sequence[BreakInItem]) -> None:
     """Email addresses in the rarest domains come last, so that they stay on the screen. Empty columns are left out."""
 
-    def domain(item: "BreakInItem") -> str:
+    def domain(item: BreakInItem) -> str:
         return item.name.rpartition("@")[2].lower() if item.kind == "emails" else ""
 
     domains = Counter(map(domain, items))
@@ -118,7 +118,7 @@ def print_items(output: Output, items: "Sequence[BreakInItem]") -> None:
     output.table(columns, [[row[place] for place in used] for row in rows], columns, empty="Nothing is left there.")
 
 
-def plan_document(plan: "Sequence[ExposedOwner]", *, replaced: bool) -> dict[str, Any]:
+def plan_document(plan: Sequence[ExposedOwner], *, replaced: bool) -> dict[str, Any]:
     users = [
         {name: getattr(each, name) for name in ("user_id", "deleted", "outcome", "loses_mailbox")}
         | {name: [*getattr(each, name)] for name in ("covered", "kept", "applications")}
@@ -127,24 +127,24 @@ def plan_document(plan: "Sequence[ExposedOwner]", *, replaced: bool) -> dict[str
     return {"replaced": replaced, "users": users}
 
 
-def _list_ids(owners: "Sequence[ExposedOwner]") -> str:
+def _list_ids(owners: Sequence[ExposedOwner]) -> str:
     names = [(each.user_id or "an unassigned token") + (" (deleted)" if each.deleted else "") for each in owners]
     if len(names) <= NAMES_SHOWN:
         return ", ".join(names)
     return f"{', '.join(names[:3])} and {len(names) - 3:,} more (--json lists all)"
 
 
-def _list_retired_kinds(owners: "Sequence[ExposedOwner]", *outcomes: str) -> str:
+def _list_retired_kinds(owners: Sequence[ExposedOwner], *outcomes: str) -> str:
     return listed(Counter(kind for each in owners if each.outcome in outcomes for kind in each.covered))
 
 
-def _outcome_lines(owners: "Sequence[ExposedOwner]", texts: dict[str, str]) -> Iterator[str]:
+def _outcome_lines(owners: Sequence[ExposedOwner], texts: dict[str, str]) -> Iterator[str]:
     for outcome, text in texts.items():
         if alike := [each for each in owners if each.outcome == outcome]:
             yield f"- {text}: {_list_ids(alike)}"
 
 
-def plan_lines(plan: "Sequence[ExposedOwner]") -> Iterator[str]:
+def plan_lines(plan: Sequence[ExposedOwner]) -> Iterator[str]:
     yield f"The plan retires {_list_retired_kinds(plan, *CHANGES) or 'nothing'}."
     yield from _outcome_lines(plan, CHANGES | _LEFT_ALONE)
     for kind, count in Counter(kind for each in plan for kind in each.kept).items():
@@ -162,7 +162,7 @@ def plan_lines(plan: "Sequence[ExposedOwner]") -> Iterator[str]:
         yield f"warning: These users lose their method for Microsoft 365, including its mailboxes: {_list_ids(behind)}"
 
 
-def result_lines(done: "Sequence[ExposedOwner]") -> Iterator[str]:
+def result_lines(done: Sequence[ExposedOwner]) -> Iterator[str]:
     if retired := _list_retired_kinds(done, "retired", "without-method"):
         yield f"Retired {retired}."
     if links := sum(each.outcome == "link" for each in done):

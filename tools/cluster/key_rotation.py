@@ -134,7 +134,7 @@ async def rotate(
     return ExitCode.NO_ANSWER
 
 
-async def _wait_for_rotation(client: "Client", keys: "KeyStatus", wait_s: int) -> "KeyStatus":
+async def _wait_for_rotation(client: Client, keys: KeyStatus, wait_s: int) -> KeyStatus:
     """Wait until every node uses the new key or the timeout expires, and return the status."""
     until = time.monotonic() + wait_s
     with Progress("nodes with the new key") as progress:

@@ -45,7 +45,7 @@ async def acknowledge(
     return ExitCode.OK
 
 
-def build_problem_document(problem: "SiteProblem") -> dict[str, Any]:
+def build_problem_document(problem: SiteProblem) -> dict[str, Any]:
     """A problem for --json."""
     from watchword.problems import id_of, severity_of
 

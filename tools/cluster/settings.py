@@ -1,6 +1,6 @@
 """`watchword settings …`: the settings that all nodes share."""
 
-from typing import TYPE_CHECKING, Annotated, TypeVar
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
@@ -19,7 +19,6 @@ if TYPE_CHECKING:
 
 settings = group("settings", "Show and change cluster-wide settings.")
 
-V = TypeVar("V")
 SWITCH = {"on": True, "off": False}
 DIGITS_MAX = 18
 LIKE_MAX = 3
@@ -29,19 +28,19 @@ def register(app: typer.Typer) -> None:
     app.add_typer(settings)
 
 
-def settings_document(found: "Settings") -> dict[str, int | str | bool]:
+def settings_document(found: Settings) -> dict[str, int | str | bool]:
     """All settings by name: numbers, true or false, and `oath_pin` as a word."""
     return {field.name: to_json_value(field, getattr(found, field.name)) for field in found.DESCRIPTOR.fields}
 
 
-def without_retired(settings: dict[str, V]) -> dict[str, V]:
+def without_retired[V](settings: dict[str, V]) -> dict[str, V]:
     """The settings that operators see. Files may still state the safe value of the others."""
     from cluster.state.settings.declarations import OFFERED
 
     return {name: value for name, value in settings.items() if name in OFFERED}
 
 
-def to_json_value(field: "FieldDescriptor", value: int | str) -> int | str | bool:
+def to_json_value(field: FieldDescriptor, value: int | str) -> int | str | bool:
     """Convert a field's value to its --json form."""
     if field.enum_type is None:
         return bool(value) if field.type == field.TYPE_BOOL else value
@@ -49,7 +48,7 @@ def to_json_value(field: "FieldDescriptor", value: int | str) -> int | str | boo
     return known.name.removeprefix(prefix_of(field)).lower() if known else str(value)
 
 
-def prefix_of(field: "FieldDescriptor") -> str:
+def prefix_of(field: FieldDescriptor) -> str:
     """Return the prefix of an enum's value names, such as OATH_PIN_ for oath_pin."""
     return f"{field.name.upper()}_"
 
@@ -60,7 +59,7 @@ def as_text(value: int | str | bool) -> str:
     return str(value)
 
 
-def parse_changes(words: list[str]) -> "Settings":
+def parse_changes(words: list[str]) -> Settings:
     """Parse NAME VALUE or NAME=VALUE arguments into a message. Raises InvalidArgument."""
     from watchword.v1.settings_pb2 import Settings
 
@@ -101,7 +100,7 @@ def split_pairs(words: list[str]) -> list[str]:
     return found
 
 
-def parse_value(field: "FieldDescriptor", word: str) -> int | str:
+def parse_value(field: FieldDescriptor, word: str) -> int | str:
     """Parse a setting's value. Raises ValueError if `word` is not valid for the setting."""
     if field.enum_type is not None:
         known = field.enum_type.values_by_name.get(f"{prefix_of(field)}{word.upper()}")
@@ -121,7 +120,7 @@ def parse_value(field: "FieldDescriptor", word: str) -> int | str:
     return int(word)
 
 
-def describe_allowed_values(field: "FieldDescriptor") -> str:
+def describe_allowed_values(field: FieldDescriptor) -> str:
     if field.enum_type is not None:
         names = (value.name.removeprefix(prefix_of(field)).lower() for value in field.enum_type.values[1:])
         return f"write {' or '.join(names)}"

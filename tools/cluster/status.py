@@ -116,7 +116,7 @@ async def status(
     return ExitCode.OK if view.quorum else ExitCode.NO_ANSWER
 
 
-def _describe_site(site: "ListMachinesResponse", services: list[dict[str, str]], health: "Health") -> dict[str, Any]:
+def _describe_site(site: ListMachinesResponse, services: list[dict[str, str]], health: Health) -> dict[str, Any]:
     """Return the part of `status --json` that is about the services and the recovery."""
     from tools.cluster import recovery_view, services_view
 
@@ -140,7 +140,7 @@ def note_unfinished(session: Session) -> None:
             )
 
 
-def trial_lines(view: "ClusterView") -> Iterator[str]:
+def trial_lines(view: ClusterView) -> Iterator[str]:
     if view.trial is not None:
         answered = ", ".join(("loopback", *view.trial["networks"]))
         ending = how_to_end_rehearsal() if is_in_container() else "`watchword leave` ends it"
@@ -150,7 +150,7 @@ def trial_lines(view: "ClusterView") -> Iterator[str]:
         )
 
 
-def first_line(view: "ClusterView", health: "Health") -> str:
+def first_line(view: ClusterView, health: Health) -> str:
     from watchword.health import Verdict
 
     if not view.quorum:
@@ -162,7 +162,7 @@ def first_line(view: "ClusterView", health: "Health") -> str:
     return f"{healthy}{serving} of {len(view.nodes)} nodes; {view.headline()}"
 
 
-def print_tables(session: Session, view: "ClusterView", services: list[dict[str, Any]], *, is_brief: bool) -> None:
+def print_tables(session: Session, view: ClusterView, services: list[dict[str, Any]], *, is_brief: bool) -> None:
     from tools.cluster import locations_view, services_view
 
     session.output.table(COLUMNS, [node_row(node) for node in view.nodes], CORE)
@@ -187,7 +187,7 @@ def print_tables(session: Session, view: "ClusterView", services: list[dict[str,
         session.output.table(LEASE_COLUMNS, [lease_row(lease) for lease in view.leases])
 
 
-def drain_lines(view: "ClusterView") -> Iterator[str]:
+def drain_lines(view: ClusterView) -> Iterator[str]:
     from cluster.state.site.records import MAINTENANCE
     from watchword.machines import machine_in
 
@@ -196,7 +196,7 @@ def drain_lines(view: "ClusterView") -> Iterator[str]:
             yield f"{machine_in(lease['holder'])} is drained until it is back, or until {moment(lease['until_ms'])}"
 
 
-def problem_lines(problems: "Sequence[SiteProblem]", *, is_brief: bool) -> list[str]:
+def problem_lines(problems: Sequence[SiteProblem], *, is_brief: bool) -> list[str]:
     """A summary has all problems that need attention, once for all nodes, but only a few notices."""
     from watchword.problems import line_of, needs_attention
 
@@ -217,7 +217,7 @@ def problem_lines(problems: "Sequence[SiteProblem]", *, is_brief: bool) -> list[
     return lines
 
 
-def without_former_nodes(session: Session, answers: "dict[str, Answer]") -> "dict[str, Answer]":
+def without_former_nodes(session: Session, answers: dict[str, Answer]) -> dict[str, Answer]:
     """Bring root's profile up to date, and leave out the failures of the endpoints that it no longer has."""
     from agent.machine import host
     from tools.cluster.view import view_of
@@ -232,7 +232,7 @@ def without_former_nodes(session: Session, answers: "dict[str, Answer]") -> "dic
     return {at: each for at, each in answers.items() if at in kept or not isinstance(each, WatchwordError)}
 
 
-async def ask_for_services(session: Session, answers: "dict[str, Answer]") -> "ListMachinesResponse":
+async def ask_for_services(session: Session, answers: dict[str, Answer]) -> ListMachinesResponse:
     """The machines and their services, from the most recent node. Empty if it is too old, or this role may not ask."""
     from watchword.v1.site_pb2 import ListMachinesResponse
 
@@ -243,12 +243,12 @@ async def ask_for_services(session: Session, answers: "dict[str, Answer]") -> "L
     return ListMachinesResponse()
 
 
-def _most_recent(answers: "dict[str, Answer]") -> str:
+def _most_recent(answers: dict[str, Answer]) -> str:
     applied = {at: each.node.applied_index for at, each in answers.items() if not isinstance(each, WatchwordError)}
     return max(applied, key=applied.__getitem__, default="")
 
 
-async def ask_for_problems(session: Session, answers: "dict[str, Answer]") -> "list[SiteProblem]":
+async def ask_for_problems(session: Session, answers: dict[str, Answer]) -> list[SiteProblem]:
     """The site's problems. For a node on this machine that does not answer, its files may tell the cause."""
     from watchword.problems import NODE_AWAY, current_statuses, listed, notice, of_cluster, warning
 
@@ -310,7 +310,7 @@ async def print_check(session: Session) -> int:
     return verdict
 
 
-async def ask_past_restart(session: Session) -> "dict[str, Answer]":
+async def ask_past_restart(session: Session) -> dict[str, Answer]:
     """Like `ask`, but take no restart, election or single slow answer for an outage."""
     import asyncio
 
@@ -326,7 +326,7 @@ async def ask_past_restart(session: Session) -> "dict[str, Answer]":
     return answers
 
 
-async def ask_when_led(session: Session) -> "dict[str, Answer]":
+async def ask_when_led(session: Session) -> dict[str, Answer]:
     """Like `ask`, but on a terminal wait briefly for an election, rather than report a lost quorum after a start."""
     import asyncio
 
@@ -341,7 +341,7 @@ async def ask_when_led(session: Session) -> "dict[str, Answer]":
     return answers
 
 
-async def ask(session: Session) -> "dict[str, Answer]":
+async def ask(session: Session) -> dict[str, Answer]:
     """Get the status from each endpoint in the profile, and from any other nodes that respond."""
     from tools.cluster.view import not_asked
     from watchword.internal_client import InternalClient
@@ -365,7 +365,7 @@ async def ask(session: Session) -> "dict[str, Answer]":
     return answers
 
 
-def refusal_of(answers: "dict[str, Answer]") -> WatchwordError | None:
+def refusal_of(answers: dict[str, Answer]) -> WatchwordError | None:
     """Return the error if every responding node refused the request; None if one succeeded or none responded."""
     refusals = [
         answer

@@ -102,5 +102,5 @@ async def ask(peer: Address, context: ssl.SSLContext, question: Question, wait_s
         return msgspec.json.decode(line, type=Answer)
     except ssl.SSLCertVerificationError:
         return f"{peer.host} has another secret or key-encryption key"
-    except (OSError, msgspec.DecodeError):
+    except OSError, msgspec.DecodeError:
         return f"{peer.host} does not answer"

@@ -29,7 +29,7 @@ class LastError(msgspec.Struct, frozen=True):
 def read_last_error(layout: Layout) -> LastError:
     try:
         return msgspec.json.decode((layout.control / LAST_ERROR).read_bytes(), type=LastError)
-    except (OSError, msgspec.DecodeError):
+    except OSError, msgspec.DecodeError:
         return LastError()
 
 

@@ -48,7 +48,7 @@ def check_pair(pair: TlsPair, now: datetime) -> None:
     """Raise InvalidArgument unless the pages can be served with this pair now."""
     try:
         certificate = x509.load_pem_x509_certificates(pair.chain)[0]
-    except (ValueError, x509.InvalidVersion):
+    except ValueError, x509.InvalidVersion:
         raise InvalidArgument(f"{CERTIFICATE_FILE} has no readable certificate", advice=_ADVICE) from None
     if len(pair.key) > KEY_FILE_BYTES_MAX:
         raise InvalidArgument(f"{KEY_FILE} is larger than {KEY_FILE_BYTES_MAX // 1024} KiB", advice=_ADVICE)

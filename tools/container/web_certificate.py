@@ -45,7 +45,7 @@ class Receipt(msgspec.Struct, frozen=True):
     set_ms: int
 
     @classmethod
-    def from_secret(cls, value: bytes, secret: SecretSummary) -> "Receipt":
+    def from_secret(cls, value: bytes, secret: SecretSummary) -> Receipt:
         return cls(sha256(value).hexdigest(), secret.version, secret.set_ms)
 
 
@@ -123,5 +123,5 @@ async def _keeping_agents_waiting(layout: Layout) -> AsyncIterator[None]:
 def _load_receipts(file: Path) -> dict[str, Receipt]:
     try:
         return msgspec.json.decode(file.read_bytes(), type=dict[str, Receipt])
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return {}

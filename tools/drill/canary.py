@@ -4,8 +4,6 @@ The restored certificate authority issues the certificates for this, which also 
 and clients that the real cluster does not have, and never leave this process's memory.
 """
 
-from __future__ import annotations
-
 import secrets
 
 from cryptography.hazmat.primitives.asymmetric import ec

@@ -1,7 +1,5 @@
 """Manages a drill's temporary directory, which only the current user can read, and handles signals during a drill."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os
@@ -13,7 +11,7 @@ import time
 from collections.abc import Callable, Coroutine, Iterable, Iterator
 from pathlib import Path
 from types import FrameType
-from typing import Any, TypeAlias, TypeVar
+from typing import Any
 
 from datastore.errors import DatastoreError
 from datastore.files import RealFiles
@@ -23,8 +21,7 @@ PREFIX = "watchword-drill-"
 ABANDONED_AFTER_S = 60.0
 STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
-Handler: TypeAlias = Callable[[int, FrameType | None], None]
-Result = TypeVar("Result")
+type Handler = Callable[[int, FrameType | None], None]
 
 
 @contextlib.contextmanager
@@ -100,7 +97,7 @@ def defer_signals(hurry: Callable[[], None] = lambda: None) -> Iterator[None]:
             signal.raise_signal(number)
 
 
-def run_interruptibly(work: Coroutine[Any, Any, Result]) -> Result:
+def run_interruptibly[Result](work: Coroutine[Any, Any, Result]) -> Result:
     """Run a coroutine like `asyncio.run`. A signal cancels it, and interrupts the drill after the loop has ended.
 
     An exception from a signal handler crashes gRPC while it opens a channel, and can hang the loop. So only a second

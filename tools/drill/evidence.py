@@ -1,7 +1,5 @@
 """What a drill has tested and measured, as JSON, as lines for the screen, and as the cluster records it."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any, Final
 

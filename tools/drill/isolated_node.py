@@ -3,8 +3,6 @@
 Its key-encryption key is in no file. So its data and its private key can be on any disk, and are useless afterward.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import secrets

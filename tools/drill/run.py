@@ -8,8 +8,6 @@
 The drill loads the users once, and releases them before it starts the node, so that they are never in memory twice.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Checks that a restored site is valid and complete. Its secrets stay in memory, and errors give only their names."""
 
-from __future__ import annotations
-
 from pathlib import PurePath
 
 from agent.plans import plans_of

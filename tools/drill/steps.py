@@ -1,18 +1,14 @@
 """Runs and times the steps of a drill. The first failure stops the drill."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Any
 
 from cluster.node.errors import NodeError
 from datastore.errors import AdvisedError, DatastoreError
 from tools.backup.error_messages import format_with_advice
 from tools.output import reason_of
 from watchword.errors import Unexpected, WatchwordError, one_line
-
-Result = TypeVar("Result")
 
 
 class StepFailed(Exception):
@@ -63,7 +59,7 @@ class Steps:
         last_name, last = self.all.popitem()
         self.all |= {name: Step(name), last_name: last}
 
-    def run(self, name: str, action: Callable[[], Result]) -> Result:
+    def run[Result](self, name: str, action: Callable[[], Result]) -> Result:
         """Run one step, and return the result of `action`. Raises StepFailed if it raises an error."""
         step = self.all[name]
         began = self._monotonic()

@@ -1,7 +1,5 @@
 """Finds the stored copies for a drill, and what the running cluster expects of them."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections.abc import Collection

@@ -40,7 +40,7 @@ def register(app: typer.Typer) -> None:
 
 
 async def _run_on_node(
-    directory: Path | None, session: Session, action: "Callable[[LocalNode], Awaitable[ExitCode]]"
+    directory: Path | None, session: Session, action: Callable[[LocalNode], Awaitable[ExitCode]]
 ) -> ExitCode:
     from cluster.node.errors import NodeError
     from datastore.errors import DatastoreError
@@ -91,7 +91,7 @@ async def failover(
     answer = parse_answer(undone_callers or (), keeps_all=keep_revocations or (yes and not undone_callers))
     options = taking_over.FailoverOptions(counter_jump, only_this_source, answer, operator, parse_stop(stopped_at))
 
-    async def work(place: "LocalNode") -> ExitCode:
+    async def work(place: LocalNode) -> ExitCode:
         if lift:
             return taking_over.lift_fence(place, session, yes=yes)
         return await taking_over.fail_over(place, session, options, yes=yes)
@@ -131,7 +131,7 @@ async def rejoin(
         raise InvalidArgument("HOST is missing", advice="`watchword machine code` in the new cluster prints it")
     host_and_code = (server, secret_argument(code, "join code")) if server else None
 
-    async def work(place: "LocalNode") -> ExitCode:
+    async def work(place: LocalNode) -> ExitCode:
         if compare:
             return await rejoining.compare_only(place, session, repeat=yes)
         return await rejoining.rejoin(place, session, host_and_code, repeat=yes)

@@ -99,7 +99,7 @@ async def compare_only(place: LocalNode, session: Session, *, repeat: bool) -> E
 def _read_old_side(place: LocalNode, kept: Path | None, output: Output) -> RecoveredState:
     try:
         return place.read_state(kept)
-    except (NodeError, DatastoreError):
+    except NodeError, DatastoreError:
         if not output.as_json:
             output.note("The old side's data can't be read here, so its revocations are not known.")
         raise

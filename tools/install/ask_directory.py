@@ -57,7 +57,7 @@ async def servers_of(domain: str) -> list[str]:
     """The URLs of a domain's servers, from its SRV records. Raises NotFound."""
     try:
         records = await dns.asyncresolver.resolve(f"_ldap._tcp.{domain}.", "SRV", lifetime=TIMEOUT_S)
-    except (dns.exception.DNSException, ValueError):
+    except dns.exception.DNSException, ValueError:
         advice = "check the name and this machine's DNS server, or enter URLs like ldaps://dc1.corp.example"
         raise NotFound(f"DNS has no LDAP servers for the domain {domain}", advice=advice) from None
     ordered = sorted(records, key=lambda each: (each.priority, -each.weight, str(each.target)))

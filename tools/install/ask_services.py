@@ -128,7 +128,7 @@ async def _resolves(name: str) -> set[str]:
     try:
         async with asyncio.timeout(TIMEOUT_S):
             found = await asyncio.get_running_loop().getaddrinfo(name, None, type=socket.SOCK_STREAM)
-    except (OSError, UnicodeError):
+    except OSError, UnicodeError:
         return set()
     return {str(each[4][0]) for each in found}
 

@@ -44,7 +44,7 @@ def check_for_browsers(chain: bytes, key: bytes, host: str) -> None:
     certificate = x509.load_pem_x509_certificates(chain)[0]
     try:
         private = serialization.load_pem_private_key(key, password=None)
-    except (ValueError, TypeError, UnsupportedAlgorithm):
+    except ValueError, TypeError, UnsupportedAlgorithm:
         raise InvalidArgument("the key can't be read", advice="name a PEM file without a passphrase") from None
     if private.public_key() != certificate.public_key():
         advice = "put the server's certificate first in its file, and name its key"

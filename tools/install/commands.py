@@ -40,7 +40,7 @@ def register(app: typer.Typer) -> None:
 
 
 @contextlib.contextmanager
-def _lock_machine_for_change(*, fits_containers: bool = False, topic: Topic | None = None) -> Iterator["Host"]:
+def _lock_machine_for_change(*, fits_containers: bool = False, topic: Topic | None = None) -> Iterator[Host]:
     """This machine, for one command at a time. Errors of the node's files become errors of the command."""
     from agent.machine import host
     from cluster.node.errors import NodeError
@@ -67,7 +67,7 @@ def _resumable(session: Session, words: str) -> Iterator[None]:
 
     try:
         yield
-    except (KeyboardInterrupt, EOFError, CancelledError):
+    except KeyboardInterrupt, EOFError, CancelledError:
         session.output.note("")
         session.output.note(f"Interrupted. To continue, run `watchword {words}` again.")
         raise typer.Exit(ExitCode.INTERRUPTED) from None

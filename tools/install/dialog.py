@@ -5,7 +5,7 @@ import sys
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from agent.machine.interrupts import interruptible
 from tools.output import Output
@@ -14,7 +14,6 @@ from watchword.errors import InvalidArgument, WatchwordError
 from watchword.text_files import UnusableFile
 from watchword.toml_files import options_in
 
-T = TypeVar("T")
 ANSWERS_BYTES_MAX: Final = 64 * 1024
 ANSWER_MAX: Final = 1024
 # By their keys in the file for --answers. docs/setup.md lists them.
@@ -147,7 +146,7 @@ class Dialog:
         finally:
             self._is_skippable = self._offers_skip = False
 
-    async def ask_until_valid(self, ask: Callable[[], Awaitable[T]]) -> T:
+    async def ask_until_valid[T](self, ask: Callable[[], Awaitable[T]]) -> T:
         """Call `ask`, which asks and tests, until it raises nothing. A wrong answer in a file ends the command."""
         while True:
             try:

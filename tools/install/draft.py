@@ -64,7 +64,7 @@ def load(host: Host) -> Draft:
     """The answers of an interrupted `setup`. They have passwords, so they are kept in memory and end with a reboot."""
     try:
         return msgspec.msgpack.decode((host.memory / "answers").read_bytes(), type=Draft)
-    except (OSError, msgspec.DecodeError):
+    except OSError, msgspec.DecodeError:
         return Draft()
 
 

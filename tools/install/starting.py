@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Awaitable, Callable
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final
 
 import tomli_w
 
@@ -24,14 +24,13 @@ from watchword.errors import InvalidArgument, NotAllowed, Unavailable
 from watchword.internal_client import InternalClient
 from watchword.profile import load_profile
 
-T = TypeVar("T")
 WAIT_S: Final = 180.0
 CALL_S: Final = 30.0
 POLL_S: Final = 0.25
 JOINING_MACHINES: Final = 2
 
 
-async def wait_until(
+async def wait_until[T](
     condition: Callable[[], Awaitable[T]], what: str, advice: str, wait_s: float = WAIT_S, node: Path | None = None
 ) -> T:
     """The first result of `condition` that is true. Raises Unavailable.
@@ -44,7 +43,7 @@ async def wait_until(
         try:
             if result := await condition():
                 return result
-        except (Unavailable, NotAllowed):
+        except Unavailable, NotAllowed:
             pass
         if patience.has_run_out():
             raise Unavailable(

@@ -349,7 +349,7 @@ def _row(node: dict[str, Any]) -> tuple[str, ...]:
     )
 
 
-async def _view(session: Session) -> "ClusterView":
+async def _view(session: Session) -> ClusterView:
     from tools.cluster.status import refusal_of
     from tools.cluster.view import view_of
     from watchword.errors import Unavailable
@@ -469,5 +469,5 @@ async def accept_clock(
     return ExitCode.OK
 
 
-def _reports_a_jump(node: "NodeStatus") -> bool:
+def _reports_a_jump(node: NodeStatus) -> bool:
     return any(problem.name == "clock_jumped" for problem in node.problems)

@@ -1,7 +1,5 @@
 """`watchword config check` and `watchword diagnose`: whether a node can start, and if not, why."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 from contextlib import suppress

@@ -3,8 +3,6 @@
 This module avoids importing the node's modules, which would take a second.
 """
 
-from __future__ import annotations
-
 from cluster.node.errors import EXIT_CONFIGURATION, EXIT_DATA_REFUSED, EXIT_STORAGE_FAILED, NodeError
 from datastore.errors import DatastoreError, InsecurePermissions, StorageFailed, UnusableKey
 from tools.output import ExitCode, Output, reason_of

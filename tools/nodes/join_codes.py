@@ -216,7 +216,7 @@ async def _ask(server: Address, request: Request, root: bytes = b"") -> Reply:
                 what = f"the certificate of {server} is not valid at this machine's time"
                 raise errors.FailedPrecondition(what, advice="correct the clock", reason="CLOCK") from None
             raise _other_cluster(server) from None
-        except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+        except msgspec.DecodeError, UnicodeDecodeError, RecursionError:
             raise _other_cluster(server) from None
         except OSError as error:
             if loop.time() >= opened_by:

@@ -4,8 +4,6 @@ The files are written to a temporary directory that is renamed as the last step,
 During a join, the private key stays in that directory, so that an interrupted join can be retried with the same key.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re
@@ -349,7 +347,7 @@ async def _join(token: join_token.JoinToken, options: Options, kek_file: KekFile
         answer = await ask_to_join(
             token, options.node, request_of(making / bootstrap.KEY_FILE), kek_id=kek.id if kek else ""
         )
-    except (NotAllowed, InvalidArgument, NotFound, AlreadyExists, FailedPrecondition):
+    except NotAllowed, InvalidArgument, NotFound, AlreadyExists, FailedPrecondition:
         # The join was refused. Keep the key of an earlier attempt, which may have succeeded and made it a member's key.
         if is_new:
             shutil.rmtree(making)

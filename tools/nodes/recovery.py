@@ -8,8 +8,6 @@ An interrupted recovery is continued by the same command: without `ready` it beg
 Until the last step the node either refuses to start, or starts with its old files unchanged.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os
@@ -151,7 +149,7 @@ async def _replace_own_operator(recovery: Recovery) -> None:
         profile = recovery.session.profile()
         if not is_operator_of(profile, recovery.configuration.options.name):
             return
-    except (ProfileError, OSError):
+    except ProfileError, OSError:
         return  # a recovery that only renames files needs no profile
     async with node_client(recovery.configuration, profile.endpoints) as client:
         answer = await client.add_node_operator(request_of(profile.key_file))

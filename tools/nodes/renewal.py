@@ -3,8 +3,6 @@
 The node's data holds the cluster's issuing key, so this needs no other node, and works when all certificates expired.
 """
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

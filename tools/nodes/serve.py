@@ -1,7 +1,5 @@
 """`watchword serve`: one node, in the foreground, until SIGTERM."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

@@ -7,14 +7,13 @@ from concurrent.futures import Future
 from contextlib import suppress
 from contextvars import copy_context
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from datastore.backups.files import BackupFiles, make_folder_error
 from datastore.errors import StorageFailed
 from datastore.files import FileVersion, RealFile
 from tools.long_work import note_progress
 
-T = TypeVar("T")
 ANSWER_S: Final = 15.0
 
 
@@ -26,7 +25,7 @@ class FilesWithTimeout(BackupFiles):
 
     has_stalled = False
 
-    def call_with_timeout(self, path: str, call: Callable[[], T]) -> T:
+    def call_with_timeout[T](self, path: str, call: Callable[[], T]) -> T:
         """Run a call in a thread that may be left behind, since a call to a share that hangs can't be interrupted."""
         answer: Future[T] = Future()
 

@@ -133,7 +133,7 @@ class HistoryFinder:
                 if not files.exists(str(path)):
                     continue
                 folder = files.call_with_timeout(str(path), partial(load_configuration, path)).backups
-            except (DatastoreError, NodeError):
+            except DatastoreError, NodeError:
                 self.note_problem(directory, f"its {CONFIGURATION_FILE} is unusable, and may name a backup folder")
                 continue
             if folder is not None:

@@ -25,7 +25,7 @@ def find_inherited_backups(node: NewNode, directory: Path, source: Path | None, 
         try:
             former = load_configuration(former_directory / CONFIGURATION_FILE)
             is_of_cluster = cluster_ca.strip() in former.ca_file.read_bytes()
-        except (NodeError, OSError):
+        except NodeError, OSError:
             continue
         if not is_of_cluster or (former.options.name, former.client) != (node.name, node.client):
             continue

@@ -1,7 +1,5 @@
 """Refuses a drill or a dry run that would not fit into the memory, where the kernel could end a node to make room."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import tempfile

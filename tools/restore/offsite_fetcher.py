@@ -15,7 +15,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import pairwise
 from pathlib import Path
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from agent.offsite import names
 from agent.offsite.access import Stored
@@ -46,7 +46,6 @@ from datastore.header import Identity
 from datastore.recipients import OpeningKeys
 from tools.times import moment
 
-T = TypeVar("T")
 BATCH_FILES: Final = 1_000
 BATCH_BYTES: Final = 64 << 20
 IF_ADDED: Final = "if an intruder has added it, revoke the machines' account and add --stored-before TIME"
@@ -371,13 +370,13 @@ class OffsiteFetcher:
             return True
         return False
 
-    def _verify_or_skip(self, stored: Stored, verify: Callable[[OpeningKeys], T]) -> T | None:
+    def _verify_or_skip[T](self, stored: Stored, verify: Callable[[OpeningKeys], T]) -> T | None:
         """Return the file's summary, or None if it is not to be used. Raises DataRefusedError."""
         try:
             return verify(self._trusted)
         except NewerFormat as error:
             raise DataRefusedError(f"{stored.name} has a newer format; install that release, or {IF_ADDED}") from error
-        except (Damaged, ForeignFile):
+        except Damaged, ForeignFile:
             return None
         except WrongKey as error:
             if said := names.parse_stored_name(stored.name):

@@ -86,7 +86,7 @@ class FolderListing:
     listed_s: float
 
     @classmethod
-    def of(cls, folder: Path) -> "FolderListing":
+    def of(cls, folder: Path) -> FolderListing:
         """Raises DatastoreError."""
         names = frozenset(BackupFiles().list(str(folder)))
         return cls(folder, names, time.monotonic())

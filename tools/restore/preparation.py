@@ -16,7 +16,7 @@ from cluster.node.configuration.options import BackupOptions
 from cluster.node.errors import CertificateError, DataRefusedError, DirectoryError
 from cluster.node.restore.damage import count_rest, describe_damage
 from cluster.node.restore.histories import HistorySelector
-from cluster.node.restore.period_replay import END_MS, ObserverT, PeriodReplay, ReplayResult
+from cluster.node.restore.period_replay import END_MS, Observer, PeriodReplay, ReplayResult
 from cluster.node.restore.revocations.choice import Choice, list_unmatched_callers, merge_histories
 from cluster.node.restore.revocations.model import Kind, Revocation
 from cluster.node.restore.source import BACKUP, NODE, recover_source
@@ -225,7 +225,7 @@ def _is_good_until(source: OpenedSource, index: int) -> bool:
     return _is_consistent(recovered)
 
 
-def read_period(
+def read_period[ObserverT: Observer](
     source: OpenedSource, request: RestoreRequest, new_observer: Callable[[], ObserverT], output: Output
 ) -> tuple[ReplayResult[ObserverT], list[str]]:
     """Show an observer the entries of the request's period. Also returns warnings about the files."""

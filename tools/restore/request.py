@@ -39,7 +39,7 @@ class RestoreRequest:
         has_target = self.wanted.until != EVERYTHING or self.wanted.stored_before_ms is not None
         return not (has_target or self.is_only_source or self.is_after_break_in)
 
-    def for_period(self, since_ms: int, until_ms: int) -> "RestoreRequest":
+    def for_period(self, since_ms: int, until_ms: int) -> RestoreRequest:
         """Return the request for all entries of a period. `until_ms` is exclusive; 0 is an open end."""
         until = Until(stamp_ms=until_ms - 1) if until_ms else EVERYTHING
         return replace(self, wanted=replace(self.wanted, since_ms=since_ms, until=until))

@@ -1,7 +1,5 @@
 """`watchword restore`: checks the arguments, and chooses the variant. It also has the variant with --dir."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The JSON document of a restore or a failover. `statements` derives the text for people from it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import Any

@@ -6,7 +6,7 @@ Each question has one function, which chooses one answer from all that is known.
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from tools.output import indent_sentence
 from tools.restore.report_form import Task
@@ -16,8 +16,8 @@ from tools.times import duration, moment
 from watchword import plurals
 from watchword.errors import one_line
 
-Document: TypeAlias = dict[str, Any]
-ChangeRow: TypeAlias = dict[str, Any]
+type Document = dict[str, Any]
+type ChangeRow = dict[str, Any]
 
 MANUAL: Final = "docs/restore.md#after-the-restore"
 ADDITIONS_SHOWN_MAX: Final = 3

@@ -162,7 +162,7 @@ async def add(
 
 
 async def _add_application(
-    client: "InternalClient",
+    client: InternalClient,
     name: str,
     options_for: Callable[[dict[str, Any]], dict[str, Any]],
     secret: str | None,
@@ -176,7 +176,7 @@ async def _add_application(
 
     is_stored = False
 
-    async def add_to(client: "InternalClient", text: str, revision: int) -> str:
+    async def add_to(client: InternalClient, text: str, revision: int) -> str:
         nonlocal is_stored
         tables = reading.parse_site_file(text.encode())
         if name in tables.get("applications", {}):
@@ -195,7 +195,7 @@ async def _add_application(
 
     try:
         return await _change_site_file(client, add_to)
-    except (FailedPrecondition, InvalidArgument):
+    except FailedPrecondition, InvalidArgument:
         if is_stored:  # otherwise its name would be taken when the command is repeated
             with suppress(WatchwordError):
                 await client.remove_secret(name)
@@ -203,7 +203,7 @@ async def _add_application(
 
 
 async def _review_permitted_groups(
-    client: "InternalClient", name: str, groups: list[str], output: Output, *, yes: bool
+    client: InternalClient, name: str, groups: list[str], output: Output, *, yes: bool
 ) -> None:
     """A new application's permitted groups apply at once. Raises FailedPrecondition unless the operator agrees."""
     review = await client.review_permitted_groups({name: groups})
@@ -220,7 +220,7 @@ async def _review_permitted_groups(
 
 
 async def _report_added(
-    session: Session, client: "InternalClient", name: str, text: str, secret: str | None, notes: list[str]
+    session: Session, client: InternalClient, name: str, text: str, secret: str | None, notes: list[str]
 ) -> ExitCode:
     from frontends.site import reading
     from tools.site import changes
@@ -308,7 +308,7 @@ def _with_first_factor(options: dict[str, Any], tables: dict[str, Any]) -> dict[
     return options | {"first_factor": FirstFactor.DIRECTORY.value}
 
 
-async def _store_new(client: "InternalClient", name: str, secret: str) -> None:
+async def _store_new(client: InternalClient, name: str, secret: str) -> None:
     try:
         await client.set_secret(name, secret.encode(), 0)
     except FailedPrecondition as error:
@@ -318,7 +318,7 @@ async def _store_new(client: "InternalClient", name: str, secret: str) -> None:
         raise AlreadyExists(f"there is a secret {name} already", advice=advice) from error
 
 
-async def _change_site_file(client: "InternalClient", change: "Callable[[InternalClient, str, int], Any]") -> str:
+async def _change_site_file(client: InternalClient, change: Callable[[InternalClient, str, int], Any]) -> str:
     """Call `change` with the present text and revision, and again if another operator was first."""
     for left in reversed(range(TRIES)):
         present = await client.get_site()
@@ -338,10 +338,10 @@ def _options_of(name: str, tables: dict[str, Any]) -> dict[str, Any]:
 
 
 async def _details(
-    client: "InternalClient",
+    client: InternalClient,
     name: str,
     tables: dict[str, Any],
-    found: "ListMachinesResponse | None",
+    found: ListMachinesResponse | None,
     secret: str | None,
 ) -> dict[str, Any]:
     """What the other side needs to know."""
@@ -481,7 +481,7 @@ async def remove(
     from frontends.site import reading, texts
     from tools.site import changes, owned_users
 
-    async def remove_from(client: "InternalClient", text: str, revision: int) -> str:
+    async def remove_from(client: InternalClient, text: str, revision: int) -> str:
         options = _options_of(name, reading.parse_site_file(text.encode()))
         await changes.activate(client, texts.without_application(text, name), revision)
         if options["kind"] == "saml":

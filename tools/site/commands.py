@@ -34,7 +34,7 @@ def register(app: typer.Typer) -> None:
     app.add_typer(site)
 
 
-async def shown_site(client: "InternalClient", revision: int = 0) -> tuple[int, str]:
+async def shown_site(client: InternalClient, revision: int = 0) -> tuple[int, str]:
     """A revision's number, and its text for editing."""
     from frontends.site import texts
     from tools.cluster.settings import settings_document
@@ -110,14 +110,14 @@ async def apply(
 
 
 async def apply_written(
-    client: "InternalClient",
-    given: "Written",
+    client: InternalClient,
+    given: Written,
     output: Output,
     *,
     dry_run: bool = False,
     yes: bool = False,
     affected: Path | None = None,
-    kept: "KeptWithRevision | None" = None,
+    kept: KeptWithRevision | None = None,
 ) -> ExitCode:
     """Do what `site apply` does. `kept`: the secrets and rules to restore with the file."""
     from agent.machine.host import this_host
@@ -178,7 +178,7 @@ async def apply_written(
     return ExitCode.OK
 
 
-async def _wait_for_machines(client: "InternalClient", output: Output, *, is_revert: bool) -> None:
+async def _wait_for_machines(client: InternalClient, output: Output, *, is_revert: bool) -> None:
     """Wait until the machines have applied the new revision, and name the services that only one of them runs."""
     from tools.site import changes
 
@@ -202,9 +202,7 @@ def _show(diff: list[str], present: bytes, text: str, output: Output) -> list[st
     return destinations
 
 
-def _check_unchanged(
-    given: "Written", revision: int, before: dict[str, Any], names: list[str], *, differs: bool
-) -> None:
+def _check_unchanged(given: Written, revision: int, before: dict[str, Any], names: list[str], *, differs: bool) -> None:
     """Raises FailedPrecondition if the file would undo another operator's change. It changes the settings `names`."""
     from cluster.state.core.commands import VERSION
     from frontends.site import texts
@@ -222,7 +220,7 @@ def _check_unchanged(
 
 
 async def _is_worth_repeating(
-    client: "InternalClient", present: "GetSiteResponse", text: str, tables: dict[str, Any]
+    client: InternalClient, present: GetSiteResponse, text: str, tables: dict[str, Any]
 ) -> bool:
     """The same file again makes machines retry. After an upgrade, it lets the console add new kinds of applications."""
     from frontends.site import editable
@@ -232,7 +230,7 @@ async def _is_worth_repeating(
     return bool(present.revision) and not editable.index_of(text.encode(), tables).offers.keys() <= {*present.addable}
 
 
-def _refuse_empty(given: "Written", before: dict[str, Any]) -> None:
+def _refuse_empty(given: Written, before: dict[str, Any]) -> None:
     """Raises FailedPrecondition for a file such as a failed `site show > site.toml` leaves behind."""
     from tools.site.interruptions import tables_of
 
@@ -243,7 +241,7 @@ def _refuse_empty(given: "Written", before: dict[str, Any]) -> None:
         )
 
 
-def _confirm(found: "list[Interruption]", review: "ReplaceRulesResponse | None", output: Output, *, yes: bool) -> None:
+def _confirm(found: list[Interruption], review: ReplaceRulesResponse | None, output: Output, *, yes: bool) -> None:
     """Show what the change would interrupt. Raises FailedPrecondition unless the operator accepts all its risks."""
     from tools.site.interruptions import lines_of
 
@@ -284,7 +282,7 @@ def _groups_in(tables: dict[str, Any], permitted: dict[str, tuple[str, ...]], pr
 
 
 async def _replace_rules(
-    client: "InternalClient", rules: str | None, replaces: int, output: Output, *, waits: bool
+    client: InternalClient, rules: str | None, replaces: int, output: Output, *, waits: bool
 ) -> None:
     """New rules, if any, follow the permitted groups, since those may replace rules that deny."""
     from tools.site import changes
@@ -300,7 +298,7 @@ async def _replace_rules(
         await replace_rules(client, rules, replaces, output)
 
 
-async def _describe_restored_items(client: "InternalClient", kept: "KeptWithRevision") -> list[str]:
+async def _describe_restored_items(client: InternalClient, kept: KeptWithRevision) -> list[str]:
     """The lines that show which secrets, groups and rules `site revert` restores."""
     from frontends.site import texts
 
@@ -312,7 +310,7 @@ async def _describe_restored_items(client: "InternalClient", kept: "KeptWithRevi
     return lines
 
 
-async def _checked_rules(client: "InternalClient", given: "Written") -> tuple[list[str], int]:
+async def _checked_rules(client: InternalClient, given: Written) -> tuple[list[str], int]:
     """Compare the access rules in a site file. Returns the lines that differ, and the revision that they replace."""
     from frontends.site import texts
 
@@ -332,13 +330,13 @@ async def _checked_rules(client: "InternalClient", given: "Written") -> tuple[li
 
 
 async def _show_review(
-    client: "InternalClient",
+    client: InternalClient,
     text: str | None,
     rules: str | None,
-    kept: "KeptWithRevision | None",
+    kept: KeptWithRevision | None,
     output: Output,
     affected: Path | None,
-) -> "ReplaceRulesResponse | None":
+) -> ReplaceRulesResponse | None:
     """Show the dry run of a new site file and new rules together. None if neither changes."""
     from tools.site import changes
     from watchword.v1.rules_pb2 import ReplaceRulesResponse

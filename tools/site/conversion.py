@@ -164,7 +164,7 @@ def _agree(have: Any, new: Any) -> bool:
     if isinstance(have, dict) and isinstance(new, dict):
         return have.keys() == new.keys() and all(_agree(have[key], new[key]) for key in have)
     if isinstance(have, list) and isinstance(new, list):
-        return len(have) == len(new) and all(map(_agree, have, new))
+        return len(have) == len(new) and all(map(_agree, have, new, strict=True))
     return have == new or (isinstance(have, str) and have.startswith(PREFIX) and isinstance(new, Content))
 
 

@@ -39,7 +39,7 @@ def edit_and_store(
     editor = os.environ.get("VISUAL") or os.environ.get("EDITOR") or "vi"
     try:
         failed = subprocess.run([*shlex.split(editor), str(path)], check=False).returncode  # noqa: S603 - the user's own
-    except (OSError, ValueError):
+    except OSError, ValueError:
         failed = True
     try:
         if failed:

@@ -54,7 +54,7 @@ async def options_file(session: Session, given: Path | None, service: str, progr
             raise
 
 
-def _choose_program(planned: "list[Plan]", service: str, program: str) -> "Plan":
+def _choose_program(planned: list[Plan], service: str, program: str) -> Plan:
     """The named program; or else the one with the service's own name, or the only one."""
     from frontends.site.services import HAPROXY
 

@@ -166,7 +166,7 @@ async def revoke_code(
     return ExitCode.OK
 
 
-async def _available(client: "InternalClient", services: list[str]) -> list[str]:
+async def _available(client: InternalClient, services: list[str]) -> list[str]:
     """During an upgrade, "all" means the services that the cluster has so far."""
     if services != list(SERVICES):
         return services
@@ -180,7 +180,7 @@ def _grants(services: Collection[str]) -> str:
     return f"the secrets and roles of {', '.join(services) or 'no service'}"
 
 
-def _warn_of_console(found: "ListMachinesResponse", services: Collection[str], output: Output) -> None:
+def _warn_of_console(found: ListMachinesResponse, services: Collection[str], output: Output) -> None:
     if found.console_shares_name and has_pages_without_console(services):
         output.note(
             "warning: this machine's pages share the console's host name, so it could take over staff sessions;"

@@ -37,9 +37,7 @@ _WARNING_FIELDS: Final = ("kind", "rule", "subject", "users", "from_ms", "text")
 _CHANGE_FIELDS: Final = ("application", "kind", "gain", "users", "from_ms", "partial", "unconfirmed", "while_waiting")
 
 
-async def review_change(
-    client: "Client", change: "ProposedChange", affected: Path | None = None
-) -> "ReplaceRulesResponse":
+async def review_change(client: Client, change: ProposedChange, affected: Path | None = None) -> ReplaceRulesResponse:
     """The dry run of a change, after its new directory groups have been read. `affected`: see AffectedOption."""
     found = await client.review_change(change, reading_s=READING_S)
     if affected is not None:
@@ -47,7 +45,7 @@ async def review_change(
     return found
 
 
-async def _write_lists(client: "Client", change: "ProposedChange", path: Path) -> None:
+async def _write_lists(client: Client, change: ProposedChange, path: Path) -> None:
     from watchword.affected_users import csv_of
 
     try:
@@ -64,7 +62,7 @@ async def _write_lists(client: "Client", change: "ProposedChange", path: Path) -
         raise InvalidArgument(f"{path} can't be written ({error.strerror})", field="affected", advice=advice) from error
 
 
-def show(checked: "ReplaceRulesResponse", output: Output) -> None:
+def show(checked: ReplaceRulesResponse, output: Output) -> None:
     """Print the text for people."""
     if output.as_json:
         return
@@ -74,14 +72,14 @@ def show(checked: "ReplaceRulesResponse", output: Output) -> None:
             output.note(f"warning: {warning.text}")
 
 
-def gains(checked: "ReplaceRulesResponse") -> bool:
+def gains(checked: ReplaceRulesResponse) -> bool:
     """Whether anybody gains anything. That can't be ruled out if nothing was compared."""
     from watchword.rule_calls import has_gains
 
     return has_gains(checked)
 
 
-def risks(checked: "ReplaceRulesResponse") -> list[str]:
+def risks(checked: ReplaceRulesResponse) -> list[str]:
     """Why the change needs a confirmation. Each reason continues the words "this change"."""
     gain = "lets users in more easily" if checked.HasField("review") else "may let users in more easily"
     losses = ["removes applications"] * bool(checked.review.removed_applications)
@@ -90,16 +88,16 @@ def risks(checked: "ReplaceRulesResponse") -> list[str]:
     return [gain] * gains(checked) + losses + ["disconnects users"] * disconnects(checked)
 
 
-def rejects_front_ends(checked: "ReplaceRulesResponse") -> bool:
+def rejects_front_ends(checked: ReplaceRulesResponse) -> bool:
     return any(each.kind == "front_ends_rejected" for each in checked.warnings)
 
 
-def disconnects(checked: "ReplaceRulesResponse") -> bool:
+def disconnects(checked: ReplaceRulesResponse) -> bool:
     return any(each.kind == "connection" for each in checked.review.changes)
 
 
 async def approve_disconnects(
-    client: "Client", checked: "ReplaceRulesResponse | None", revision: int, output: Output, *, is_confirmed: bool
+    client: Client, checked: ReplaceRulesResponse | None, revision: int, output: Output, *, is_confirmed: bool
 ) -> None:
     """Call this when the reviewed change has become `revision`. Its confirmation approves the disconnects."""
     if checked is None or not disconnects(checked) or not (limit := (await client.get_settings()).disconnects_max):
@@ -110,7 +108,7 @@ async def approve_disconnects(
         output.note("warning: without --yes, so many disconnects wait for an approval: see `watchword status`")
 
 
-def lines_of(checked: "ReplaceRulesResponse") -> list[str]:
+def lines_of(checked: ReplaceRulesResponse) -> list[str]:
     """Who gains and who loses, without the warnings. It is empty if nothing changes."""
     removed = ", ".join(checked.review.removed_applications)
     lines = [f"These applications will be removed: {removed}"] if removed else []
@@ -120,7 +118,7 @@ def lines_of(checked: "ReplaceRulesResponse") -> list[str]:
     return lines + [f"Further changes: {checked.review.omitted:,}"] * bool(checked.review.omitted)
 
 
-def _sentence(change: "AccessChange") -> str:
+def _sentence(change: AccessChange) -> str:
     from cluster.services.rules.rule_file import last_day
 
     when = [
@@ -141,7 +139,7 @@ def _sentence(change: "AccessChange") -> str:
     return " ".join(filter(None, words)) + (f": {examples}" if change.examples else "")
 
 
-def changes_document(checked: "ReplaceRulesResponse") -> list[dict[str, Any]]:
+def changes_document(checked: ReplaceRulesResponse) -> list[dict[str, Any]]:
     return [
         {name: getattr(each, name) for name in _CHANGE_FIELDS}
         | {"application": each.application or None, "from_ms": each.from_ms or None, "examples": list(each.examples)}
@@ -150,5 +148,5 @@ def changes_document(checked: "ReplaceRulesResponse") -> list[dict[str, Any]]:
     ]
 
 
-def warning_document(warning: "RuleWarning") -> dict[str, Any]:
+def warning_document(warning: RuleWarning) -> dict[str, Any]:
     return {name: getattr(warning, name) or None for name in _WARNING_FIELDS}

@@ -147,7 +147,7 @@ async def bypass(
     """
     expires_ms = 0
 
-    async def issue_for_user(client: "InternalClient", name: str) -> dict[str, Any]:
+    async def issue_for_user(client: InternalClient, name: str) -> dict[str, Any]:
         nonlocal expires_ms
         with suppress(WatchwordError):  # issuing it reports the same error
             if is_one(user) and (await client.explain_person(name, with_bypass=True)).bypass.useless:

@@ -102,7 +102,7 @@ async def restore(
     return outcome.code or (ExitCode.REJECTED if skipped else ExitCode.OK)
 
 
-async def _find_by_ids(client: "Client", token_ids: Sequence[str]) -> "list[DeletedToken]":
+async def _find_by_ids(client: Client, token_ids: Sequence[str]) -> list[DeletedToken]:
     from watchword.token_calls import TOKENS_MAX
 
     found: list[DeletedToken] = []
@@ -111,7 +111,7 @@ async def _find_by_ids(client: "Client", token_ids: Sequence[str]) -> "list[Dele
     return found
 
 
-async def _find_by_caller(client: "Client", output: Output, since_ms: int, caller: str) -> "list[DeletedToken]":
+async def _find_by_caller(client: Client, output: Output, since_ms: int, caller: str) -> list[DeletedToken]:
     """`caller` is written as for `events search --client`. If it is empty, all deletions count."""
     all_deleted = await client.list_deleted_tokens(since_ms=since_ms)
     if not caller:
@@ -124,7 +124,7 @@ async def _find_by_caller(client: "Client", output: Output, since_ms: int, calle
     return found
 
 
-async def _note_if_none_are_kept(client: "Client", output: Output) -> None:
+async def _note_if_none_are_kept(client: Client, output: Output) -> None:
     settings = await client.get_settings()
     if not settings.keep_deleted_tokens or not settings.deleted_users_days:
         output.note("Deleted tokens are not kept. To keep them from now on, run:")
@@ -134,19 +134,19 @@ async def _note_if_none_are_kept(client: "Client", output: Output) -> None:
         output.note("    watchword settings set deleted_users_days 30")
 
 
-def _describe_skipped_tokens(found: "Sequence[DeletedToken]", chosen_ids: Sequence[str]) -> list[dict[str, Any]]:
+def _describe_skipped_tokens(found: Sequence[DeletedToken], chosen_ids: Sequence[str]) -> list[dict[str, Any]]:
     skipped = [_document(deleted) | {"why": deleted.obstacle} for deleted in found if deleted.obstacle]
     found_ids = {deleted.token.token_id for deleted in found}
     skipped += [{"token_id": token_id, "why": NOT_KEPT} for token_id in chosen_ids if token_id not in found_ids]
     return skipped
 
 
-def _document(deleted: "DeletedToken") -> dict[str, Any]:
+def _document(deleted: DeletedToken) -> dict[str, Any]:
     deletion = {"deleted_ms": deleted.deleted_ms, "until_ms": deleted.until_ms, "by": deleted.by}
     return token_document(deleted.token) | deletion
 
 
-def _print_preview(output: Output, planned: "Sequence[DeletedToken]", skipped: Sequence[dict[str, Any]]) -> None:
+def _print_preview(output: Output, planned: Sequence[DeletedToken], skipped: Sequence[dict[str, Any]]) -> None:
     output.table(COLUMNS, [_row(deleted) for deleted in planned], CORE, empty="no tokens to restore")
     for document in skipped:
         owner = f" of {document['user_id']}" if document.get("user_id") else ""
@@ -154,7 +154,7 @@ def _print_preview(output: Output, planned: "Sequence[DeletedToken]", skipped: S
         output.answer({}, f"skipping {document['token_id']}{owner}: {why}")
 
 
-def _row(deleted: "DeletedToken") -> tuple[str, ...]:
+def _row(deleted: DeletedToken) -> tuple[str, ...]:
     token = deleted.token
     document = token_document(token)
     device = ["app" if document["app"] else document["type"], token.serial, token.name]
@@ -173,7 +173,7 @@ def _row(deleted: "DeletedToken") -> tuple[str, ...]:
     )
 
 
-def _caller_of(deleted: "DeletedToken") -> str:
+def _caller_of(deleted: DeletedToken) -> str:
     """Who has deleted the token, as it is written for --client."""
     kind, _, rest = deleted.by.partition("/")
     name = rest.partition("/")[0]
@@ -184,7 +184,7 @@ def _format_token_count(count: int) -> str:
     return "1 token" if count == 1 else f"{count:,} tokens"
 
 
-async def _restore_all(session: Session, planned: "Sequence[DeletedToken]", *, chosen_by_id: bool) -> ListResult:
+async def _restore_all(session: Session, planned: Sequence[DeletedToken], *, chosen_by_id: bool) -> ListResult:
     """Restore the first token of every user, then the second ones, and so on.
 
     Those of one user return in the order of their deletion. Otherwise a later one could look like a new enrollment.
@@ -197,7 +197,7 @@ async def _restore_all(session: Session, planned: "Sequence[DeletedToken]", *, c
     def names_of(token_id: str) -> dict[str, Any]:
         return {"token_id": token_id, "user_id": by_id[token_id].token.user_id or None}
 
-    async def restore_one(client: "Client", token_id: str) -> dict[str, Any]:
+    async def restore_one(client: Client, token_id: str) -> dict[str, Any]:
         await client.restore_token(by_id[token_id], chosen_by_id=chosen_by_id)
         return names_of(token_id) | {"restored": True}
 

@@ -119,15 +119,13 @@ async def _restore_since(session: Session, since_ms: int, *, dry_run: bool, yes:
     return result.code or (ExitCode.OK if all(each["by_synchronization"] for each in skipped) else ExitCode.REJECTED)
 
 
-def _reason_to_skip(user: "DeletedUser", names: Counter[str]) -> str:
+def _reason_to_skip(user: DeletedUser, names: Counter[str]) -> str:
     if user.by_synchronization:
         return "synchronization"
     return "replaced" if user.replaced else "several" if names[user.user_id] > 1 else ""
 
 
-async def _list_deleted_users(
-    client: "InternalClient", output: Output, name: str, since_ms: int
-) -> "list[DeletedUser]":
+async def _list_deleted_users(client: InternalClient, output: Output, name: str, since_ms: int) -> list[DeletedUser]:
     found = await client.list_deleted_users(name, since_ms=since_ms)
     if not found and not (await client.get_settings()).deleted_users_days:
         output.note("Deleted users are not kept. To keep them from now on, run:")
@@ -135,12 +133,12 @@ async def _list_deleted_users(
     return found
 
 
-def _document(user: "DeletedUser") -> dict[str, Any]:
+def _document(user: DeletedUser) -> dict[str, Any]:
     fields = ("user_id", "permanent_id", "deleted_ms", "until_ms", "by", "by_synchronization", "devices")
     return {name: getattr(user, name) for name in fields}
 
 
-def _print(output: Output, found: "Sequence[DeletedUser]", core: tuple[str, ...]) -> None:
+def _print(output: Output, found: Sequence[DeletedUser], core: tuple[str, ...]) -> None:
     rows = [
         (
             each.user_id,
@@ -155,7 +153,7 @@ def _print(output: Output, found: "Sequence[DeletedUser]", core: tuple[str, ...]
     output.table(COLUMNS, rows, core, empty="no users to restore")
 
 
-async def _restore_user(client: "InternalClient", name: str, permanent_id: str) -> dict[str, Any]:
+async def _restore_user(client: InternalClient, name: str, permanent_id: str) -> dict[str, Any]:
     answer = await client.restore_user(name, permanent_id=permanent_id)
     document = {"user_id": name, "restored": True, "enabled": answer.enabled}
     return document | {"awaits_directory": answer.awaits_directory, "devices": answer.devices, "lost": [*answer.lost]}
@@ -180,7 +178,7 @@ async def forget(session: Session, user: UsersArgument) -> ExitCode:
     With --json: {"user_id", "forgotten"}; for several users as `watchword user disable`
     """
 
-    async def forget_user(client: "InternalClient", name: str) -> dict[str, Any]:
+    async def forget_user(client: InternalClient, name: str) -> dict[str, Any]:
         await client.forget_user(name)
         return {"user_id": name, "forgotten": True}
 

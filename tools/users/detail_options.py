@@ -98,7 +98,7 @@ def details_of(
     allow: list[str] | None,
     pin_mode: bool | None,
     notify: bool | None,
-) -> tuple["Person", list[str]]:
+) -> tuple[Person, list[str]]:
     """Return a message with the given values, and any warnings. `texts` is keyed by field. Raises InvalidArgument."""
     from watchword.v1 import people_pb2 as people
 

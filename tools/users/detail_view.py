@@ -10,7 +10,7 @@ if TYPE_CHECKING:
     from watchword.v1 import people_pb2 as people
 
 
-def details_document(person: "people.Person", source: "people.Source") -> dict[str, Any]:
+def details_document(person: people.Person, source: people.Source) -> dict[str, Any]:
     """Describe the details for --json. Unknown values are null."""
     return {
         **{name: getattr(person, name) or None for name in TYPED_FIELDS},
@@ -37,7 +37,7 @@ def _name_method(method: int) -> str:
     return name_of(Methods, method, "METHOD_").lower().replace("_", "-")
 
 
-def contact_lines(person: "people.Person", source: "people.Source") -> list[str]:
+def contact_lines(person: people.Person, source: people.Source) -> list[str]:
     """List the known values, and the connector that manages them."""
     document = details_document(person, source)
     known = {name.replace("_", " "): document[name] for name in (*TYPED_FIELDS, "method") if document[name]}

@@ -58,7 +58,7 @@ async def check(session: Session, config: InsteadOfSiteOption = None, name: Name
     return ExitCode.OK
 
 
-async def _with_known_phone_order(session: Session, configuration: "Configuration") -> "Configuration":
+async def _with_known_phone_order(session: Session, configuration: Configuration) -> Configuration:
     """Ask the cluster for the order of phone numbers. The directory can also be checked without a cluster."""
     from connectors.directory.phone_order import with_phone_order
     from watchword.errors import WatchwordError
@@ -274,7 +274,7 @@ async def approve(
 
 
 @asynccontextmanager
-async def open_configuration(session: Session, config: Path | None, name: str) -> AsyncIterator["Configuration"]:
+async def open_configuration(session: Session, config: Path | None, name: str) -> AsyncIterator[Configuration]:
     """The configuration in a file, or else that of one of the site's directories."""
     from connectors.directory.configuration import load_configuration
     from tools.site.local import options_file
@@ -286,7 +286,7 @@ async def open_configuration(session: Session, config: Path | None, name: str) -
         yield load_configuration(file)
 
 
-def client_of(configuration: "Configuration") -> "InternalClient":
+def client_of(configuration: Configuration) -> InternalClient:
     """A client with the connector's own profile."""
     from watchword.client import TIMEOUT_S_MAX
     from watchword.internal_client import InternalClient

@@ -79,7 +79,7 @@ def failed_server_lines(failed: list[dict[str, str]]) -> list[str]:
     return [f"warning: {each['server']} failed: {each['problem']}" for each in failed]
 
 
-def checked_document(checked: "Preview") -> dict[str, Any]:
+def checked_document(checked: Preview) -> dict[str, Any]:
     return {
         "server": checked.server,
         "items": [
@@ -96,7 +96,7 @@ def checked_document(checked: "Preview") -> dict[str, Any]:
     }
 
 
-def checked_lines(checked: "Preview") -> list[str]:
+def checked_lines(checked: Preview) -> list[str]:
     lines = [f"{checked.server} answers, and accepts the account"]
     lines += failed_server_lines(failed_servers_document(checked.failed_servers))
     for item in checked.items:
@@ -116,7 +116,7 @@ def checked_lines(checked: "Preview") -> list[str]:
 
 
 def print_comparison(
-    session: Session, compared: "Comparison", *, done: bool, unmatched: list[str] | None = None
+    session: Session, compared: Comparison, *, done: bool, unmatched: list[str] | None = None
 ) -> ExitCode:
     """Print what was changed, or would be; the exit code tells whether an approval is needed."""
     waiting = compared.waiting
@@ -179,17 +179,17 @@ def _describe_replaced_entries(count: int) -> list[str]:
     ]
 
 
-def _id_of(change: "Change") -> tuple[str, ...]:
+def _id_of(change: Change) -> tuple[str, ...]:
     """Return "id" as a changed field if the entry's ID changes."""
     return ("id",) if change.former_id else ()
 
 
-def _verb(change: "Change") -> str:
+def _verb(change: Change) -> str:
     """Name the action. An account that was disabled in the directory is shown like one that has left it."""
     return "disable" if change.action.value == "change" and change.person.enabled is False else change.action.value
 
 
-def _change_line(change: "Change") -> str:
+def _change_line(change: Change) -> str:
     names = (
         "disabled" if name == "enabled" and not value else name
         for name, value in details_document(change.person).items()
@@ -244,7 +244,7 @@ def status_lines(document: dict[str, Any]) -> list[str]:
     return [*lines, *problem_lines(document["problems"], document["problem_count"])]
 
 
-def print_explanation(session: Session, explained: "Explanation") -> ExitCode:
+def print_explanation(session: Session, explained: Explanation) -> ExitCode:
     accounts = [*map(_account_document, explained.accounts)]
     lines = [] if accounts else ["The directory has no user with this name, or Watchword's account can't read it."]
     for account in accounts:
@@ -268,7 +268,7 @@ def print_explanation(session: Session, explained: "Explanation") -> ExitCode:
     return ExitCode.OK if any(each["in_cluster"] == "enabled" for each in accounts) else ExitCode.REJECTED
 
 
-def _account_document(account: "Account") -> dict[str, Any]:
+def _account_document(account: Account) -> dict[str, Any]:
     known = account.known
     state = "missing"
     if known is not None:

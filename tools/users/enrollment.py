@@ -46,11 +46,11 @@ async def enroll(
     disable`
     """
 
-    async def mail_link(client: "Client", name: str) -> dict[str, Any]:
+    async def mail_link(client: Client, name: str) -> dict[str, Any]:
         await client.send_enrolment(name)
         return {"user_id": name, "mailed": True}
 
-    async def show_link(client: "Client", name: str) -> dict[str, Any]:
+    async def show_link(client: Client, name: str) -> dict[str, Any]:
         base = portal or await _portal_of(client)
         link = await client.show_link(name)
         url = f"{base.rstrip('/')}/enrol?t={link.secret}"
@@ -67,7 +67,7 @@ async def enroll(
 command(users, "enrol", hidden=True)(enroll)  # the name in earlier releases
 
 
-async def _portal_of(client: "Client") -> str:
+async def _portal_of(client: Client) -> str:
     settings = await client.get_settings()
     if not settings.passkey_domain:
         raise InvalidArgument("the cluster does not know the portal's URL", field="portal", advice="add --portal URL")
@@ -140,7 +140,7 @@ async def lost(
     return ExitCode.OK
 
 
-def _describe_losses(found: "GetUserResponse", kept: set[str]) -> "Iterator[str]":
+def _describe_losses(found: GetUserResponse, kept: set[str]) -> Iterator[str]:
     """Yield a line for each device and number that a reported loss would end."""
     for token in found.tokens:
         if token.token_id not in kept and not token.hardware:
@@ -169,7 +169,7 @@ async def release(
     With --json: {"user_id", "released_phones", "barred_phones"}; for several users as `watchword user disable`
     """
 
-    async def release_one(client: "Client", name: str) -> dict[str, Any]:
+    async def release_one(client: Client, name: str) -> dict[str, Any]:
         before = (await client.get_user(name)).user
         await client.release_phones(name, phones=number or ())
         after = (await client.get_user(name)).user

@@ -150,7 +150,7 @@ async def rebind(
 
 
 async def _set(session: Session, name: str, users: list[str], *, member: bool) -> ExitCode:
-    async def set_membership(client: "Client", user: str) -> dict[str, Any]:
+    async def set_membership(client: Client, user: str) -> dict[str, Any]:
         await client.set_membership(user, name, member=member)
         return {"user_id": user}
 
@@ -168,7 +168,7 @@ async def _set(session: Session, name: str, users: list[str], *, member: bool) -
     return result.code
 
 
-def _document(found: "GroupSummary") -> dict[str, Any]:
+def _document(found: GroupSummary) -> dict[str, Any]:
     is_known = found.HasField("members")
     return {
         "name": found.name,
@@ -182,13 +182,13 @@ def _document(found: "GroupSummary") -> dict[str, Any]:
     }
 
 
-def _state(found: "GroupSummary") -> str | None:
+def _state(found: GroupSummary) -> str | None:
     from watchword.v1.groups_pb2 import GroupState
 
     return GroupState.Name(found.state).removeprefix("GROUP_STATE_").lower() if found.state else None
 
 
-def _table(session: Session, found: list["GroupSummary"]) -> None:
+def _table(session: Session, found: list[GroupSummary]) -> None:
     keys = ("name", "source", "members", "enrolled", "rule_count", "state")
     rows = [["unknown" if each[key] is None else str(each[key]) for key in keys] for each in map(_document, found)]
     session.output.table(COLUMNS, rows, COLUMNS, empty="no groups: create one with `watchword group add GROUP USER`")

@@ -51,7 +51,7 @@ class Preview:
 class UserPreview(Preview):
     """Shows users, with the fields that the file has."""
 
-    def __init__(self, dialog: ImportDialog, users: "UserTable") -> None:
+    def __init__(self, dialog: ImportDialog, users: UserTable) -> None:
         present = {"enabled" if name in STATUS_COLUMNS else name for name in users.table.columns} - {"user"}
         present |= {"mail"} if users.mail_is_user else set()
         present |= {"enabled"} if users.mapping.disable_leavers or users.mapping.decisions.disabled else set()
@@ -60,7 +60,7 @@ class UserPreview(Preview):
         super().__init__(dialog, columns, ("LINE", "USER", "PHONE", "MAIL", "CHANGE"))
         self.notes: list[str] = []
 
-    def add(self, row: "UserRow", change: Effect) -> None:
+    def add(self, row: UserRow, change: Effect) -> None:
         values = _values_of(row.change.person)
         if change != "added" and any(name in self._fields and name not in values for name in ("phone", "mail")):
             self.notes = [KEPT]
@@ -78,7 +78,7 @@ class ReplacedValues:
         self._left_out = 0
         self.documents: list[dict[str, Any]] = []
 
-    def add(self, row: "UserRow", old_values: "Person") -> None:
+    def add(self, row: UserRow, old_values: Person) -> None:
         kept_max = REPLACED_IN_DRY_RUN_MAX if self._is_dry_run else REPLACED_IN_PLAN_MAX
         user = normalised_name(row.change.user_id)
         new_values = _values_of(row.change.person)
@@ -104,7 +104,7 @@ class ReplacedValues:
             output.note(f"further values that would be replaced: {self._left_out:,}{advice}")
 
 
-def _values_of(person: "Person") -> dict[str, Any]:
+def _values_of(person: Person) -> dict[str, Any]:
     values = {field.name: value for field, value in person.ListFields()}
     if "method" in values:
         values["method"] = METHOD_NAMES[values["method"]]

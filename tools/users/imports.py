@@ -106,7 +106,7 @@ def register(_app: typer.Typer) -> None:
     command(connectors, "imports")(connector)
 
 
-def named_columns(session: Session, given: list[str], known: "Collection[str]") -> dict[str, str]:
+def named_columns(session: Session, given: list[str], known: Collection[str]) -> dict[str, str]:
     """Parse `user=Login` as {"user": "Login"}. Raises InvalidArgument for an unknown column."""
     from watchword.errors import InvalidArgument
 
@@ -193,7 +193,7 @@ async def import_users(
     return code
 
 
-def _suggest_country(dialog: "ImportDialog", users: "UserTable") -> None:
+def _suggest_country(dialog: ImportDialog, users: UserTable) -> None:
     """If some phone numbers lack their country, name the one that the rest of the file has."""
     from connectors.imports.users.mapping import likely_country
 
@@ -205,14 +205,14 @@ def _suggest_country(dialog: "ImportDialog", users: "UserTable") -> None:
 
 async def _change_users(
     session: Session,
-    work: "UserImport",
-    client: "Client",
+    work: UserImport,
+    client: Client,
     file: Path,
-    dialog: "ImportDialog",
-    replaced: "ReplacedValues",
+    dialog: ImportDialog,
+    replaced: ReplacedValues,
     *,
     partial: bool,
-) -> "Outcome":
+) -> Outcome:
     """Import the file, or the rest of it after an interruption."""
     import asyncio
 

@@ -51,7 +51,7 @@ def register(app: typer.Typer) -> None:
     app.add_typer(mail)
 
 
-def load(session: Session, path: Path) -> "Configuration | ExitCode":
+def load(session: Session, path: Path) -> Configuration | ExitCode:
     """The configuration, or an exit code if a library is not installed."""
     try:
         from connectors.mail.configuration import load_configuration
@@ -60,7 +60,7 @@ def load(session: Session, path: Path) -> "Configuration | ExitCode":
     return load_configuration(path)
 
 
-def show_notices(session: Session, configuration: "Configuration") -> None:
+def show_notices(session: Session, configuration: Configuration) -> None:
     for notice in configuration.notices:
         session.output.note(notice)
 
@@ -199,7 +199,7 @@ async def retry(
     return ExitCode.OK
 
 
-def mail_document(mail: "Mail") -> dict[str, Any]:
+def mail_document(mail: Mail) -> dict[str, Any]:
     """Describe an email for --json. Times are milliseconds since 1970, or null."""
     from watchword.client import name_of
     from watchword.v1.people_pb2 import MailKind

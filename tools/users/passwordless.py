@@ -47,7 +47,7 @@ async def local(
     return ExitCode.OK
 
 
-async def _check_directories(session: Session, client: "InternalClient", user: str, config: Path | None) -> None:
+async def _check_directories(session: Session, client: InternalClient, user: str, config: Path | None) -> None:
     """Raises WatchwordError unless each synchronized directory answers that no account has the user's name."""
     from connectors.directory.configuration import load_configuration
     from connectors.directory.explaining import has_account

@@ -98,7 +98,7 @@ async def status(session: Session) -> ExitCode:
     return ExitCode.OK if is_well else ExitCode.REJECTED
 
 
-def status_document(found: "GetPhonesResponse") -> dict[str, Any]:
+def status_document(found: GetPhonesResponse) -> dict[str, Any]:
     from watchword.client import name_of
     from watchword.v1.challenges_pb2 import Outcome
     from watchword.v1.people_pb2 import Method as Methods
@@ -368,7 +368,7 @@ async def try_number(
     return ExitCode.OK if challenge.accepted or challenge.decision == "CHALLENGE" else ExitCode.REJECTED
 
 
-async def _wait_for_confirmation(client: "Client", challenge: "Challenge") -> "Challenge":
+async def _wait_for_confirmation(client: Client, challenge: Challenge) -> Challenge:
     """Wait until the connector confirms a test text, or reports its failure. Otherwise the decision is PENDING."""
     deadline = time.monotonic() + CONFIRMATION_S
     while challenge.is_open:

@@ -72,7 +72,7 @@ async def role(
     return ExitCode.OK
 
 
-async def _list_unapproved_devices(client: "InternalClient", user: str) -> list[str]:
+async def _list_unapproved_devices(client: InternalClient, user: str) -> list[str]:
     """The ids of the user's devices that need approval."""
     return [token_id for each in await client.list_approvals(user) for token_id in each.token_ids]
 
@@ -130,7 +130,7 @@ async def approve(
     return ExitCode.OK
 
 
-async def _lines(client: "InternalClient", waiting: "Approvals") -> list[str]:
+async def _lines(client: InternalClient, waiting: Approvals) -> list[str]:
     tokens = (await client.get_user(waiting.user_id)).tokens
     lines = [f"device {token_view.description(each)}" for each in tokens if each.token_id in waiting.token_ids]
     lines += [f"phone {each}" for each in waiting.token_ids if each.startswith("+")]
@@ -139,7 +139,7 @@ async def _lines(client: "InternalClient", waiting: "Approvals") -> list[str]:
     return [f"{waiting.user_id}: {line}" for line in lines]
 
 
-def _values(waiting: "Approvals") -> dict[str, str]:
+def _values(waiting: Approvals) -> dict[str, str]:
     """The fields of a directory's change, with the names of methods in place of their numbers."""
     from watchword.client import name_of
     from watchword.v1.people_pb2 import Method
@@ -150,7 +150,7 @@ def _values(waiting: "Approvals") -> dict[str, str]:
     return values
 
 
-def _document(waiting: "Approvals") -> dict[str, Any]:
+def _document(waiting: Approvals) -> dict[str, Any]:
     return {
         "user_id": waiting.user_id,
         "tokens": list(waiting.token_ids),

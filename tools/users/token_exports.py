@@ -90,8 +90,8 @@ async def export(
 
 
 async def _receive_export(
-    client: "Client", recipients: Sequence[str], application: str, written: "File", show: Callable[[int], None]
-) -> "TokenExportEnd":
+    client: Client, recipients: Sequence[str], application: str, written: File, show: Callable[[int], None]
+) -> TokenExportEnd:
     async for part in client.export_tokens(recipients, application=application):
         if part.HasField("end"):
             return part.end
@@ -111,7 +111,7 @@ def is_sealed(path: Path) -> bool:
         return False  # the error comes when the file is read
 
 
-def sealed_lines(path: Path, keys: "OpeningKeys") -> Iterator[str]:
+def sealed_lines(path: Path, keys: OpeningKeys) -> Iterator[str]:
     """The decrypted lines, which are never written to a disk. Raises Unexpected if the file or the key is wrong."""
     from datastore.backups.files import BackupFiles
     from datastore.errors import DatastoreError

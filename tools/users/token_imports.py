@@ -212,14 +212,14 @@ async def import_tokens(
 
 
 async def _check_or_run(
-    work: "TokenImport",
-    client: "Client",
-    dialog: "ImportDialog",
-    preview: "TokenPreview",
+    work: TokenImport,
+    client: Client,
+    dialog: ImportDialog,
+    preview: TokenPreview,
     *,
     dry_run: bool,
     partial: bool,
-) -> "Outcome":
+) -> Outcome:
     if not dry_run:
         return await work.run(client, partial=partial, confirm=dialog.confirm, show=preview.count)
     outcome = await work.check(client, preview.add)
@@ -227,7 +227,7 @@ async def _check_or_run(
     return outcome
 
 
-def _note_unassigned(session: Session, outcome: "Outcome", count: int, *, dry_run: bool, partial: bool) -> None:
+def _note_unassigned(session: Session, outcome: Outcome, count: int, *, dry_run: bool, partial: bool) -> None:
     """Say how many tokens have no user, if the import has added any or would add them."""
     adds_tokens = outcome.done or (dry_run and (partial or not outcome.wrong))
     if adds_tokens and count:
@@ -236,8 +236,8 @@ def _note_unassigned(session: Session, outcome: "Outcome", count: int, *, dry_ru
 
 
 def _assignments(
-    file: Path, users_file: Path | None, encoding: str, mapping: "TokenMapping", answers: "Answers", *, partial: bool
-) -> "Assignments":
+    file: Path, users_file: Path | None, encoding: str, mapping: TokenMapping, answers: Answers, *, partial: bool
+) -> Assignments:
     from connectors.imports.tables.source import SourceFile
     from connectors.imports.tokens.assignments import Assignments, assignments_in, layout_of_users
 
@@ -249,12 +249,12 @@ def _assignments(
 
 
 def _reader(
-    session: Session, file: Path, encoding: str, mapping: "TokenMapping", kek: list[Path] | None
-) -> "Callable[[Answers], TokenFile]":
+    session: Session, file: Path, encoding: str, mapping: TokenMapping, kek: list[Path] | None
+) -> Callable[[Answers], TokenFile]:
     from connectors.imports.tables.source import SourceFile
     from connectors.imports.tokens.reading import read_exported_tokens, read_folder, read_tokens
 
-    def read(answers: "Answers") -> "TokenFile":
+    def read(answers: Answers) -> TokenFile:
         with SourceFile(file, encoding) as source:
             return read_tokens(source, replace(mapping, answers=answers))
 

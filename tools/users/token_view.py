@@ -34,7 +34,7 @@ ADDED = {
 }
 
 
-def token_document(token: "administration.Token") -> dict[str, Any]:
+def token_document(token: administration.Token) -> dict[str, Any]:
     """A token for --json; times are milliseconds since 1970, or null."""
     from watchword.client import name_of
     from watchword.v1 import administration_pb2 as administration
@@ -64,12 +64,12 @@ def token_document(token: "administration.Token") -> dict[str, Any]:
     }
 
 
-def is_hardware(token: "administration.Token") -> bool | None:
+def is_hardware(token: administration.Token) -> bool | None:
     """Whether it is a hardware token; None if that is unknown."""
     return None if token.serial and not token.HasField("hardware") else token.hardware
 
 
-def token_row(token: "administration.Token") -> tuple[str, ...]:
+def token_row(token: administration.Token) -> tuple[str, ...]:
     document = token_document(token)
     del document["added_by"], document["approved"], document["linked"], document["hardware"]
     document["last_used_ms"] = moment(token.last_used_ms)
@@ -79,7 +79,7 @@ def token_row(token: "administration.Token") -> tuple[str, ...]:
     return tuple("" if value is None else str(value) for value in document.values())
 
 
-def description(token: "administration.Token") -> str:
+def description(token: administration.Token) -> str:
     """One line by which the user can recognize the device."""
     document = token_document(token)
     kind = " ".join(filter(None, ("app" if document["app"] else document["type"], token.serial, token.name)))

@@ -126,7 +126,7 @@ async def add(
 
 
 def show_added(
-    session: Session, added: "administration.AddTokenResponse", user: str, doubts: list[str], *, pending: bool
+    session: Session, added: administration.AddTokenResponse, user: str, doubts: list[str], *, pending: bool
 ) -> None:
     next_words = ("token", "confirm", added.token_id, "CODE") if pending else ("verify", user)
     following = session.command_line(*next_words)
@@ -231,7 +231,7 @@ def serial_of(text: str) -> str:
     return typed_serial(text)
 
 
-async def all_unassigned(client: "Client") -> "AsyncIterator[administration.Token]":
+async def all_unassigned(client: Client) -> AsyncIterator[administration.Token]:
     page = ""
     while True:
         answer = await client.list_unassigned_tokens(page_size=1_000, page_token=page)
@@ -287,7 +287,7 @@ async def unassign(
     "error", …}]}
     """
 
-    async def unassign_one(client: "Client", typed_serial: str) -> dict[str, Any]:
+    async def unassign_one(client: Client, typed_serial: str) -> dict[str, Any]:
         token = await client.unassign_token(serial_of(typed_serial))
         return {"token_id": token.token_id, "serial": token.serial, "unassigned": True}
 
@@ -373,7 +373,7 @@ async def delete(
     [{"token_id", "error", …}]}
     """
 
-    async def delete_one(client: "Client", deleted_id: str) -> dict[str, Any]:
+    async def delete_one(client: Client, deleted_id: str) -> dict[str, Any]:
         answer = await client.delete_token(deleted_id, final=final)
         return {"token_id": deleted_id, "deleted": True, "restorable_until_ms": answer.restorable_until_ms or None}
 

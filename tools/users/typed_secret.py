@@ -55,7 +55,7 @@ def typed_secret(text: str, *, is_sha1: bool = True, is_one_line: bool = False) 
 def _base32(letters: str, written: str) -> bytes:
     try:
         return base64.b32decode(letters + "=" * (-len(letters) % 8))
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         if letters.startswith("OTPAUTH"):
             advice = f"it is a whole link; {_IMPORT}"
         elif _MOSTLY_HEX.fullmatch(letters):

@@ -23,7 +23,7 @@ ATTEMPT_COLUMNS = ("ATTEMPT", "DECISION", "REASON", "TOKEN", "ASKED BY", "APPLIC
 ATTEMPT_CORE = ("ATTEMPT", "DECISION", "REASON", "APPLICATION", "ADDRESS")
 
 
-def user_document(user: "administration.User") -> dict[str, Any]:
+def user_document(user: administration.User) -> dict[str, Any]:
     """A user for --json; times are milliseconds since 1970, or null."""
     return {
         "user_id": user.user_id,
@@ -47,20 +47,20 @@ def user_document(user: "administration.User") -> dict[str, Any]:
     }
 
 
-def groups_of(user: "administration.User") -> list[str]:
+def groups_of(user: administration.User) -> list[str]:
     return [f"{each.source}:{each.name}" for each in user.groups]
 
 
-def state_of(user: "administration.User") -> str:
+def state_of(user: administration.User) -> str:
     return _name_value("state", user.state, "USER_STATE_")
 
 
-def standing_of(user: "administration.User") -> str | None:
+def standing_of(user: administration.User) -> str | None:
     """Return "synchronized", "local" or "unmatched". Lists of users, and sites without a directory, have none."""
     return _name_value("standing", user.standing, "STANDING_") or None
 
 
-def role_of(user: "administration.User") -> str | None:
+def role_of(user: administration.User) -> str | None:
     """Return the user's console role, if any."""
     return _name_value("role", user.role, "ROLE_") or None
 
@@ -75,7 +75,7 @@ def _name_value(field: str, value: int, prefix: str) -> str:
     return name_of({"state": UserState, "standing": Standing, "role": Role}[field], value, prefix).lower()
 
 
-def user_row(user: "administration.User") -> tuple[str, ...]:
+def user_row(user: administration.User) -> tuple[str, ...]:
     lockout = user.lockout
     until = (moment(lockout.locked_until_ms) or "until unlocked") if lockout.locked else ""
     barred = "blocked" if user.HasField("block") else "locked" if lockout.locked else ""
@@ -89,7 +89,7 @@ def user_row(user: "administration.User") -> tuple[str, ...]:
     )
 
 
-def detail_lines(user: "administration.User") -> list[str]:
+def detail_lines(user: administration.User) -> list[str]:
     """Describe the user's PIN, recovery codes, bypass and contact details."""
     lines = [with_scope(f"works in the console as {role_of(user)}", user.scope)] if user.role else []
     if line := STANDINGS.get(standing_of(user) or ""):
@@ -119,13 +119,13 @@ def detail_lines(user: "administration.User") -> list[str]:
     return [*lines, *contact_lines(user.person, user.source)]
 
 
-def phone_delay_document(user: "administration.User") -> dict[str, Any] | None:
+def phone_delay_document(user: administration.User) -> dict[str, Any] | None:
     if not user.HasField("phone_delay"):
         return None
     return {"phones": list(user.phone_delay.phones), "until_ms": user.phone_delay.until_ms}
 
 
-def phone_delay_lines(user: "administration.User") -> list[str]:
+def phone_delay_lines(user: administration.User) -> list[str]:
     """Say which numbers are in use while a directory's change is delayed."""
     if not user.HasField("phone_delay"):
         return []
@@ -133,14 +133,14 @@ def phone_delay_lines(user: "administration.User") -> list[str]:
     return [f"in use until {moment(user.phone_delay.until_ms)}: {numbers}"]
 
 
-def confirming_words(user: "administration.User") -> list[str]:
+def confirming_words(user: administration.User) -> list[str]:
     """The command that confirms the user's present numbers."""
     from watchword.account_calls import phones_of
 
     return ["user", "confirm-phones", user.user_id, *(phones_of(user) or [NO_PHONES])]
 
 
-def phone_delay_advice(session: "Session", user: "administration.User") -> list[str]:
+def phone_delay_advice(session: Session, user: administration.User) -> list[str]:
     """The lines for a command that has left a delay in place."""
     if not user.HasField("phone_delay"):
         return []
@@ -152,7 +152,7 @@ def phone_delay_advice(session: "Session", user: "administration.User") -> list[
     ]
 
 
-def attempt_document(attempt: "administration.Attempt") -> dict[str, Any]:
+def attempt_document(attempt: administration.Attempt) -> dict[str, Any]:
     from watchword.client import name_of
     from watchword.v1.authentication_pb2 import Decision, Reason
 

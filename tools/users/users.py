@@ -119,7 +119,7 @@ async def add(
     return _answer(session, user_document(added), notes, f"added {added.user_id}; {steps[0]}", *steps[1:])
 
 
-async def _namesakes(client: "InternalClient", user: str) -> list[str]:
+async def _namesakes(client: InternalClient, user: str) -> list[str]:
     """Return a warning if a user exists with the same name but without the domain."""
     if (name := bare_name(user)) != user and not is_owned(user):
         with suppress(WatchwordError):
@@ -188,10 +188,10 @@ def _answer(session: Session, document: Mapping[str, Any], notes: Sequence[str],
 
 
 async def put_user(
-    client: "InternalClient",
+    client: InternalClient,
     user: str,
-    person: "Person",
-    presence: "Presence.ValueType",
+    person: Person,
+    presence: Presence.ValueType,
     *,
     follow_source: bool = False,
     welcome: bool = False,
@@ -240,7 +240,7 @@ async def show(session: Session, user: UserArgument) -> ExitCode:
     return ExitCode.OK
 
 
-async def _problem_lines(client: "InternalClient", user: str) -> list[str]:
+async def _problem_lines(client: InternalClient, user: str) -> list[str]:
     """Return the console's text on the user's sign-in problems and disconnects; nothing if the cluster can't say."""
     import shlex
     import textwrap
@@ -352,7 +352,7 @@ async def list_(
     return ExitCode.OK
 
 
-def _print_users(session: Session, found: Sequence["administration.User"], next_page: str) -> None:
+def _print_users(session: Session, found: Sequence[administration.User], next_page: str) -> None:
     if session.output.as_json:
         session.output.answer({"users": [user_document(user) for user in found], "next_page": next_page or None})
         return
@@ -367,9 +367,7 @@ def _print_users(session: Session, found: Sequence["administration.User"], next_
         session.output.note(f"there are more users: --page {next_page}, or --all")
 
 
-async def _search(
-    client: "InternalClient", text: str, limit: int, page: str
-) -> tuple[list["administration.User"], str]:
+async def _search(client: InternalClient, text: str, limit: int, page: str) -> tuple[list[administration.User], str]:
     """Return one page of the console's search, and the token of the next."""
     from watchword.v1.console_pb2 import FindPeopleRequest
 
@@ -393,7 +391,7 @@ async def disable(session: Session, user: UsersArgument) -> ExitCode:
     For example: watchword user disable - < leavers.txt
     """
 
-    async def disable_user(client: "InternalClient", name: str) -> dict[str, Any]:
+    async def disable_user(client: InternalClient, name: str) -> dict[str, Any]:
         await client.disable_user(name)
         return {"user_id": name, "state": "disabled"}
 
@@ -407,7 +405,7 @@ async def enable(session: Session, user: UsersArgument) -> ExitCode:
     With --json: {"user_id", "state"}; for several users as `watchword user disable`
     """
 
-    async def enable_user(client: "InternalClient", name: str) -> dict[str, Any]:
+    async def enable_user(client: InternalClient, name: str) -> dict[str, Any]:
         await client.enable_user(name)
         return {"user_id": name, "state": "enabled"}
 
@@ -452,7 +450,7 @@ async def unlock(session: Session, user: UsersArgument) -> ExitCode:
     With --json: {"user_id", "locked"}; for several users as `watchword user disable`
     """
 
-    async def unlock_user(client: "InternalClient", name: str) -> dict[str, Any]:
+    async def unlock_user(client: InternalClient, name: str) -> dict[str, Any]:
         await client.unlock_user(name)
         return {"user_id": name, "locked": False}
 

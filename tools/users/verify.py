@@ -122,7 +122,7 @@ async def verify(
 
 
 async def verify_by(
-    session: Session, user: str, by: str, endpoint: str | None, access: "AccessContext | None"
+    session: Session, user: str, by: str, endpoint: str | None, access: AccessContext | None
 ) -> ExitCode:
     """Sign in by text message, phone call or app, as a front end does after the first factor."""
     async with session.client(endpoint=endpoint) as client:
@@ -154,7 +154,7 @@ async def verify_by(
     return ExitCode.OK if challenge.accepted else ExitCode.REJECTED
 
 
-def instruction(challenge: "Challenge") -> str:
+def instruction(challenge: Challenge) -> str:
     """What the user has to do."""
     if challenge.method == APP:
         where = f" on {challenge.where}" if challenge.where else ""
@@ -164,7 +164,7 @@ def instruction(challenge: "Challenge") -> str:
     return f"calling {challenge.where}: answer, and follow the instructions"
 
 
-def print_decision(session: Session, verification: "Verification") -> None:
+def print_decision(session: Session, verification: Verification) -> None:
     reason = verification.reason.lower().replace("_", " ")
     due = verification.accepted and verification.advice == "CHANGE_PIN"
     session.output.answer(

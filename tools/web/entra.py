@@ -101,7 +101,7 @@ async def print_values(session: Session, config: Path | None) -> ExitCode:
 
 async def load_entra_options(
     session: Session, config: Path | None
-) -> "tuple[WebOptions, EntraOptions, HttpClientSettings]":
+) -> tuple[WebOptions, EntraOptions, HttpClientSettings]:
     """Load the options, the `[entra]` table, and the HTTP settings for reaching Microsoft.
 
     No secret of `config` is read, so a copy of the file is enough. Raises InvalidArgument.
@@ -184,7 +184,7 @@ async def people(
     return ExitCode.REJECTED if {REFUSED, UNKNOWN}.intersection(states.values()) else ExitCode.OK
 
 
-async def enabled_users(client: "Client") -> list[str]:
+async def enabled_users(client: Client) -> list[str]:
     from watchword.v1.administration_pb2 import USER_STATE_ENABLED
 
     users: list[str] = []
@@ -197,9 +197,7 @@ async def enabled_users(client: "Client") -> list[str]:
             return users
 
 
-def print_users(
-    output: Output, found: "Mapping[str, Account | None]", states: Mapping[str, str], method: "Method"
-) -> None:
+def print_users(output: Output, found: Mapping[str, Account | None], states: Mapping[str, str], method: Method) -> None:
     """Print the users, unregistered ones first."""
     rows = [
         (user, account.upn if account else "", states[account.id] if account else NO_ACCOUNT)

@@ -41,7 +41,7 @@ class BackgroundDialer:
         self._end_thread = finalize(self, _call_in, self._loop, is_closing.set)
         self._end_thread.atexit = False
 
-    def begin(self, invocation: Invocation) -> "BackgroundCall":
+    def begin(self, invocation: Invocation) -> BackgroundCall:
         call = BackgroundCall(invocation, self._dialer, self._loop)
         self._calls.add(call)
         return call

@@ -35,7 +35,7 @@ class Call:
     As in `grpc.aio`, canceling a task that waits here cancels the call, and canceling the call cancels such a task.
     """
 
-    def __init__(self, invocation: Invocation, on_end: Callable[["Call"], None]) -> None:
+    def __init__(self, invocation: Invocation, on_end: Callable[[Call], None]) -> None:
         self._invocation = invocation
         self._on_end = on_end
         self._connection: Connection | None = None

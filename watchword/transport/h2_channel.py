@@ -71,6 +71,6 @@ class H2Channel:
     def _begin_in_background(self, invocation: Invocation) -> BackgroundCall | Call:
         try:
             self._background = self._background or BackgroundDialer(self._endpoint, self._credentials)
-        except (RuntimeError, OSError):  # the main thread has ended, or the process can open no more files
+        except RuntimeError, OSError:  # the main thread has ended, or the process can open no more files
             return self._dialer.begin(invocation)
         return self._background.begin(invocation)

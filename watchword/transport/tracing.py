@@ -5,14 +5,13 @@ That instrumentation keeps its filters, hooks and provider to itself, so these s
 
 from collections.abc import Callable
 from importlib import import_module
-from typing import TypeAlias
 
 import grpc.aio
 from grpc import StatusCode
 
 from watchword.transport.wire import CANCELED, Status
 
-EndSpan: TypeAlias = Callable[[Status], None]
+type EndSpan = Callable[[Status], None]
 
 
 def is_instrumented() -> bool:

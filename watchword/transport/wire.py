@@ -8,15 +8,15 @@ from base64 import b64decode, b64encode
 from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import Final, TypeAlias
+from typing import Final
 from urllib.parse import unquote
 
 from grpc import StatusCode
 
 from watchword.transport.interface import Failure
 
-Headers: TypeAlias = list[tuple[bytes, bytes]]
-MetadataPairs: TypeAlias = tuple[tuple[str, str | bytes], ...]
+type Headers = list[tuple[bytes, bytes]]
+type MetadataPairs = tuple[tuple[str, str | bytes], ...]
 
 MESSAGE_BYTES_MAX: Final = 4 * 1024 * 1024  # as in the C core; nodes send at most half of it
 PREFIX_BYTES: Final = 5  # a message begins with a byte that says whether it is compressed, and four for its length

@@ -9,8 +9,6 @@ Archiving never delays a sign-in and never stops the node. Entries that cannot b
 up to a limit (`consensus.compaction`).
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Sequence
 from typing import Final, Protocol

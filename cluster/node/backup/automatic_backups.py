@@ -1,7 +1,5 @@
 """Runs a node's continuous archive and scheduled backups, as configured."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 import os

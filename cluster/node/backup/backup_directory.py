@@ -5,8 +5,6 @@ before it gets its own name. A crash leaves at most a temporary file, which the 
 start. Any number of nodes may share a directory: they write committed entries only, so their files agree.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -198,7 +196,7 @@ class BackupDirectory:
                     ends[archive.path] = self._ends.get_or_read(
                         archive.path, partial(self._read_archive_end, archive, pause)
                     )
-            except (NotFound, WrongKey, NewerFormat):
+            except NotFound, WrongKey, NewerFormat:
                 if archive.last_index > needed_after:
                     continue  # merged meanwhile, or this node can't read it: then a full backup bridges its entries
             except UNREADABLE as error:
@@ -276,7 +274,7 @@ class BackupDirectory:
         """
         try:
             return self._places.get_or_read(path, partial(data_file_place, self._files, path))
-        except (Damaged, NewerFormat, InsecurePermissions, NotFound, StorageFailed):
+        except Damaged, NewerFormat, InsecurePermissions, NotFound, StorageFailed:
             return None  # this file is ignored; a disk that fails shows when the next file is written
 
     def _list_backups_by_name(self) -> Iterator[tuple[int, DatedBackup]]:
@@ -412,7 +410,7 @@ class BackupDirectory:
                 try:
                     self._read_archive_end(archive, self._pause)
                     readable.append(archive)
-                except (WrongKey, NewerFormat):
+                except WrongKey, NewerFormat:
                     pass
                 except UNREADABLE as error:
                     damage = damage or error

@@ -1,7 +1,5 @@
 """What the directory of archives and backups holds, and where the archive continues from there. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 

@@ -1,16 +1,13 @@
 """Remembers what was read from the files of the backup folder, until they change."""
 
 from collections.abc import Callable, Iterable
-from typing import Generic, TypeVar
 
 from datastore.backups.reading_again import reads_again_if_stale
 from datastore.errors import NotFound
 from datastore.files import Files
 
-T = TypeVar("T")
 
-
-class FileCache(Generic[T]):
+class FileCache[T]:
     """Caches one result for each path, but no errors. Threads that share it may read a file twice."""
 
     def __init__(self, files: Files) -> None:

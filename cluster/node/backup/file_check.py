@@ -4,8 +4,6 @@ Every data file is a valid backup: what `watchword backup create` made, a node's
 has to run.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from cluster.node.errors import DataRefusedError

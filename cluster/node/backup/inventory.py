@@ -163,7 +163,7 @@ class Inventory:
                 return header, False
             if record.sha256 != sha256_of(self.files, path, self._pause):
                 return None, False
-        except (Damaged, NewerFormat):
+        except Damaged, NewerFormat:
             return None, False
         return header, True
 

@@ -4,8 +4,6 @@ Entry numbers alone can't tell. After all nodes were reverted to snapshots, or i
 same incarnation gives the same numbers to other entries.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections import deque
 from collections.abc import Iterable

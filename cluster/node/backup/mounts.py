@@ -1,7 +1,5 @@
 """Tells from the mount table and /etc/fstab on what a folder is stored."""
 
-from __future__ import annotations
-
 import os
 import re
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Finds the backup that a node without a good copy of its own can be restored from."""
 
-from __future__ import annotations
-
 import os
 import threading
 from contextlib import suppress

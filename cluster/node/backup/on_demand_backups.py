@@ -6,8 +6,6 @@ is gone, and a crash leaves at most a temporary file, which the next start remov
 disk space, is reported to the client and never stops the node.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shutil
@@ -15,7 +13,7 @@ from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from structlog.typing import FilteringBoundLogger
 
@@ -40,8 +38,6 @@ from datastore.header import Identity, header_of
 from datastore.recipients import Recipient, SealingKeys, parse_recipient
 from datastore.sealed import StreamSealer
 from datastore.wrapping import KeyRing, new_data_key
-
-T = TypeVar("T")
 
 NAME_BYTES: Final = 8
 RESERVE_BYTES: Final = 64 << 20  # stays free for the journal
@@ -285,7 +281,7 @@ class BackupJob:
         reading = run_in(self._thread, partial(self._file.read_at, offset, length))
         return await self._await_or_fail(asyncio.wait_for(reading, STALLED_S))
 
-    async def _await_or_fail(self, result: Awaitable[T]) -> T:
+    async def _await_or_fail[T](self, result: Awaitable[T]) -> T:
         try:
             return await result
         except DatastoreError as error:

@@ -5,8 +5,6 @@ node then passes a barrier through the log: afterward it has applied all that wa
 entry that it still lacks was never this cluster's. A file that is older than the journal can't be judged.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from typing import Final, Protocol

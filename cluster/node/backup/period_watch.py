@@ -7,8 +7,6 @@ A file is read when it is new or has changed, but a failing disk changes no date
 older ones is read again, in turn.
 """
 
-from __future__ import annotations
-
 import math
 import os
 from collections.abc import Callable, Sequence

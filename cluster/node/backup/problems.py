@@ -1,7 +1,5 @@
 """Problems that prevent archiving or backups: logged, repeated in the log, and shown by `watchword status`."""
 
-from __future__ import annotations
-
 import errno
 import math
 import os

@@ -25,8 +25,6 @@ lists the directory again and writes, but the disk is full. So it prunes, and as
 This time the backup is needed: it is written even without the lease, but only the lease's holder may prune.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass

@@ -5,8 +5,6 @@ another member proves that both write to the same folder. The only node of a clu
 While a new cluster waits for its other machines, a folder without such proof is not called local yet.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 import os

@@ -1,9 +1,7 @@
 """Signs certificates for clients and nodes with the issuing key, which is in the replicated state."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
-from typing import Final, TypeVar
+from typing import Final
 
 from cryptography import x509
 from cryptography.hazmat.primitives import serialization
@@ -23,8 +21,6 @@ from cluster.node.certificates.x509 import (
 from cluster.node.errors import CertificateError
 from cluster.services.clients.authority import Terms, UnusableRequest
 from cluster.state.clients.records import SERIAL_BYTES, IssuedCertificate, IssuingKey
-
-T = TypeVar("T")
 
 RSA_BITS_MIN: Final = 2048
 RSA_BITS_MAX: Final = 4096  # checking the signatures of longer keys costs too much
@@ -106,7 +102,7 @@ def _is_supported(key: CertificatePublicKeyTypes) -> bool:
             return False
 
 
-def _parse_or_refuse(parse: Callable[[], T], otherwise: str) -> T:
+def _parse_or_refuse[T](parse: Callable[[], T], otherwise: str) -> T:
     """The result of `parse`, which reads bytes from outside. Raises UnusableRequest with `otherwise` if it fails."""
     try:
         return parse()

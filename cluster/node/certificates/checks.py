@@ -1,7 +1,5 @@
 """Checks of certificates: this node's own, at the start and when its files change, and a restored authority."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Final
 

@@ -5,8 +5,6 @@ a new server on the same port (SO_REUSEPORT). The old server stops listening and
 in progress. A client may lose a call while it reconnects; `watchword.client` retries it with the same request ID.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from contextlib import suppress

@@ -4,8 +4,6 @@ The file is PKCS #8 in PEM (RFC 5958), encrypted with a password that is derived
 `join` write the key in plain text, and so may an operator; the running node then encrypts it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from pathlib import Path
 from typing import Final, NamedTuple

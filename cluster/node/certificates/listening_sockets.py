@@ -1,7 +1,5 @@
 """Opens a node's listening sockets, and checks that their addresses belong to this machine."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import os

@@ -7,8 +7,6 @@
   certificate stays in use.
 """
 
-from __future__ import annotations
-
 import asyncio
 import ssl
 from collections.abc import Awaitable, Callable, Sequence

@@ -5,8 +5,6 @@ fingerprint of these. All decisions follow from the files and the cluster's stat
 any point.
 """
 
-from __future__ import annotations
-
 import textwrap
 from collections.abc import Iterable, Sequence
 from hashlib import sha256

@@ -4,8 +4,6 @@ The certificate is checked before the first connection. So an expired certificat
 at the start of this node, and not a puzzling line in the logs of its peers.
 """
 
-from __future__ import annotations
-
 import os
 import ssl
 import stat

@@ -10,8 +10,6 @@ those are (`OU=site names: 2`), so that they can be taken out again, and the cer
 The functions are pure, except that keys and serial numbers are random. Times are integer milliseconds UTC.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import re
 from collections.abc import Sequence

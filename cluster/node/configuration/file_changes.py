@@ -4,8 +4,6 @@ Unlike notifications, `stat` also shows that a link leads elsewhere, and changes
 decides when to check.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable
 from pathlib import Path

@@ -5,8 +5,6 @@ network file system, and its number of watches is limited. So the regular checks
 only make that faster.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

@@ -1,7 +1,5 @@
 """docs/configuration.md, made from the definitions in `cluster.node.configuration.options`."""
 
-from __future__ import annotations
-
 import re
 import typing
 from typing import Any

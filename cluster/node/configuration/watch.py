@@ -3,8 +3,6 @@
 A file with an error changes nothing: the node keeps its options, and its log and `watchword status` name the error.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from pathlib import Path
 

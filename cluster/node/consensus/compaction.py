@@ -1,7 +1,5 @@
 """Removes log entries from memory once a data file includes them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

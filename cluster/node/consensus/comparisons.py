@@ -4,8 +4,6 @@ The event loop only takes a snapshot. A thread hashes it, with longer pauses tha
 result, and all nodes do this at the same time, so the cluster has no unaffected majority.
 """
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Callable

@@ -8,8 +8,6 @@ Any error of storage or of the engine stops the node (fail-stop): links are clos
 and the log gets one line. If the node went on, it might acknowledge changes that are lost later.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import socket

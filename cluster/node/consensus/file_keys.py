@@ -7,8 +7,6 @@ which are in use.
 next `tick` goes on from the files. DESIGN.md lists the steps.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Sequence
 from dataclasses import replace

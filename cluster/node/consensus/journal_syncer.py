@@ -1,7 +1,5 @@
 """Syncs the journal to disk without blocking the event loop."""
 
-from __future__ import annotations
-
 import time
 from collections import deque
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The replicated state on this node, as the services use it."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 

@@ -5,8 +5,6 @@ leadership when an operator requests it, or to the preferred location. Called in
 blocks.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Mapping
 from types import MappingProxyType

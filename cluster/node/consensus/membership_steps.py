@@ -5,8 +5,6 @@ two and takes the next step. It keeps no state that a new leader would need. A r
 because too few of the other nodes respond, is abandoned: otherwise it would block the next removal.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass

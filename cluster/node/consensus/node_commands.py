@@ -1,7 +1,5 @@
 """Proposes commands in the name of this node (`…/node/MEMBER`), not in that of a client."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Forwards what happens in consensus: events to the audit trail, counts to metrics, and problems to `status`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from structlog.typing import FilteringBoundLogger

@@ -5,8 +5,6 @@ Without their addresses, nodes that were stopped together might not find each ot
 read from the unapplied commands.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from cluster.raft import entries as envelopes

@@ -5,8 +5,6 @@ A transfer pauses writes, and its target may give leadership away again, as for 
 been fit for a while, and twice as long after each attempt that did not last.
 """
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Sequence

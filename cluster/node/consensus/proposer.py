@@ -16,7 +16,7 @@ import math
 from collections import Counter, deque
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
-from typing import Generic, NamedTuple, TypeVar
+from typing import NamedTuple
 
 from cluster.raft.messages import Group
 from cluster.raft.settings import RaftSettings
@@ -26,7 +26,6 @@ from watchword.batching import NODE_SHARE, Batching
 
 __all__ = ["Backoff", "CommandTooLarge", "Proposer", "ProposerLimits", "QueueFull", "Unavailable", "UnavailableCause"]
 
-R = TypeVar("R")
 
 GROUP_ID_BYTES = 16
 
@@ -67,7 +66,7 @@ class ProposerLimits:
         assert self.queue_bytes_max >= self.group_bytes_max, "the queue must hold a whole group"
 
 
-class _Command(Generic[R]):
+class _Command[R]:
     """One command that waits for its answer. `resolve` becomes None once it has been called."""
 
     __slots__ = ("client", "cost", "data", "deadline", "resolve", "since")
@@ -89,7 +88,7 @@ class _Command(Generic[R]):
         self.resolve: Callable[[R | Unavailable], None] | None = resolve
 
 
-class _GroupInFlight(Generic[R]):
+class _GroupInFlight[R]:
     """A group that was handed over, its waiting commands, and the time to hand it over again."""
 
     __slots__ = ("again_at", "commands", "group", "wait_s")
@@ -101,7 +100,7 @@ class _GroupInFlight(Generic[R]):
         self.wait_s = 0.0
 
 
-class Proposer(Generic[R]):
+class Proposer[R]:
     """Batches and sends commands. Call all methods in one thread. Exceptions in callbacks are logged, not raised.
 
     - `pack` makes a group's payload of commands.

@@ -1,7 +1,5 @@
 """Reports a problem if this node keeps refusing peers' frames: it may fall behind without the peers noticing."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

@@ -6,34 +6,29 @@ its peers.
 """
 
 from collections.abc import Callable, Sequence
-from typing import Generic, Protocol, TypeVar
+from typing import Protocol
 
 from cluster.raft.membership import Configuration
 from cluster.raft.messages import Group
 from cluster.state.core.errors import NewerCommand
 
-R_co = TypeVar("R_co", covariant=True)
-R = TypeVar("R")
-
 DIGESTS_KEPT = 4096
 
 
-class ApplicableState(Protocol[R_co]):
+class ApplicableState[R](Protocol):
     """The part of `cluster.state.apply.State` that is used here."""
 
     @property
     def running_digest(self) -> bytes: ...
 
-    def apply(
-        self, index: int, term: int, stamp_ms: int, group_payloads: Sequence[bytes]
-    ) -> Sequence[Sequence[R_co]]: ...
+    def apply(self, index: int, term: int, stamp_ms: int, group_payloads: Sequence[bytes]) -> Sequence[Sequence[R]]: ...
 
     def configure(
         self, index: int, term: int, stamp_ms: int, voters: Sequence[str], learners: Sequence[str]
     ) -> None: ...
 
 
-class StateMachineAdapter(Generic[R]):
+class StateMachineAdapter[R]:
     """Applies entries to the state and passes the results on.
 
     For each entry, `on_applied(index, stamp_ms, results_by_group)` is called first, and then, for each of its groups,

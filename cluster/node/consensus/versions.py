@@ -3,8 +3,6 @@
 `tick` is called in the node's event loop, and never waits. A new leader needs no data from here.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from typing import Final

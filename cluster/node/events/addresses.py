@@ -4,8 +4,6 @@ AES-SIV is deterministic, so all nodes write the same line. The event's position
 address, so equal addresses in two events look different. development/format.md has the format.
 """
 
-from __future__ import annotations
-
 from functools import lru_cache
 from hashlib import blake2b
 from typing import Final

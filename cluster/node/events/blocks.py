@@ -4,8 +4,6 @@ The index has a 16-bit hash of each line's search terms, so a search reads only 
 time: a block without an entry is read and searched. It is never stored, because it is derived from users' IP addresses.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import islice

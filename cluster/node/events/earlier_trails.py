@@ -7,8 +7,6 @@ The replaced cluster, or old side, may go on recording events that this node nev
 page that reaches into it or beyond, because the pages of one search may come from different nodes.
 """
 
-from __future__ import annotations
-
 import math
 import os
 import time

@@ -148,7 +148,7 @@ def _hide_user(user: str, pseudonym: Callable[[str], str]) -> str:
 def _last_day(until_ms: int) -> str:
     try:
         return str(rule_file.last_day(until_ms))
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return str(until_ms)
 
 

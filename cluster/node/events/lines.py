@@ -4,8 +4,6 @@ The chain value is SHA-256 over the previous chain value (32 bytes; zeros before
 line before `,"chain":`. docs/events.md describes the format for programs that read the files themselves.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from datetime import UTC, datetime
 from enum import StrEnum
@@ -123,7 +121,7 @@ def verify_line(data: bytes, previous: bytes | None) -> ChainedLine:
         raise DamagedLine("does not end with its chain")
     try:
         line = _decode(body + b"}")
-    except (ValueError, msgspec.DecodeError):
+    except ValueError, msgspec.DecodeError:
         raise DamagedLine("is not a line of this format") from None
     if previous is None:
         previous = previous_of(line)
@@ -137,7 +135,7 @@ def peek(data: bytes) -> Line | None:
     """Read a line without verifying its chain value, to search a file. None if it has another format."""
     try:
         return _decode(data[:-_TAIL_BYTES] + b"}")
-    except (ValueError, msgspec.DecodeError):
+    except ValueError, msgspec.DecodeError:
         return None
 
 

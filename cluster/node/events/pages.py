@@ -5,8 +5,6 @@ log, the same on all nodes. Only the times of events steer the search: a note ha
 node that catches up writes older events after it.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path

@@ -4,8 +4,6 @@ Files are read in threads and in small pieces, so that the event loop goes on. E
 the files at its own speed, so a slow client costs no memory.
 """
 
-from __future__ import annotations
-
 import asyncio
 import heapq
 import math
@@ -86,7 +84,7 @@ class TrailReader:
         """End the calls of clients that follow the trail, because the node stops."""
         self._closed = True
 
-    async def read(self, wanted: Wanted, *, limit: int, follow: bool) -> AsyncGenerator[EventBatch, None]:
+    async def read(self, wanted: Wanted, *, limit: int, follow: bool) -> AsyncGenerator[EventBatch]:
         cursor = await asyncio.to_thread(self._find_end, key_of(self._state()))
         self._readers += 1
         try:
@@ -111,7 +109,7 @@ class TrailReader:
     async def page(self, wanted: Wanted, before: EventPlace | None, limit: int, within_s: float) -> EventPage:
         return await asyncio.to_thread(self._make_history().page, wanted, before, limit, within_s)
 
-    async def files(self) -> AsyncGenerator[FilePart, None]:
+    async def files(self) -> AsyncGenerator[FilePart]:
         parts = file_parts(self._directory.parent)
         while part := await asyncio.to_thread(next, parts, None):
             yield part

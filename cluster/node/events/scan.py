@@ -1,7 +1,5 @@
 """Reads a file of the trail from its beginning, and finds the first damaged line."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Final, NamedTuple

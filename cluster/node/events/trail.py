@@ -4,8 +4,6 @@ After a crash the last line may be incomplete. It is removed, and its event is w
 file is left as it is; a new file continues the trail and names the damage in its first line.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass

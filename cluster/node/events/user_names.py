@@ -42,7 +42,7 @@ class UserNames:
             if key is not None and former_users.is_named(state, key)
         }
 
-    def _index_changes(self, state: State) -> Generator[None, None, None]:
+    def _index_changes(self, state: State) -> Generator[None]:
         digest = state.pseudonyms.digest
         tables = {table.name: state.pieces(table) for table in TABLES}
         changed: list[tuple[Piece, Piece]] = []

@@ -1,7 +1,5 @@
 """Verifies that files of an audit trail are unchanged and complete. Needs neither a running node nor a key."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass

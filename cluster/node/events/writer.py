@@ -7,8 +7,6 @@ If the trail can't be written, the node reports it and tries again. When WAITING
 (development/decisions.md).
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections import deque

@@ -1,7 +1,5 @@
 """The metrics page for Prometheus: the values of the metrics in `declarations`, as they are at this moment."""
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence

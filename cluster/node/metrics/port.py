@@ -3,8 +3,6 @@
 Reading them needs no certificate, so they contain no secrets and no user names.
 """
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Callable

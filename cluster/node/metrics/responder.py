@@ -4,8 +4,6 @@ It runs in the event loop of the consensus, so an answer proves that this loop r
 limited, since everything that reaches the port can send requests. Only the method and the path of a request count.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import re
@@ -75,7 +73,7 @@ class HttpResponder:
                 writer.write(_encode_response(page))
                 async with asyncio.timeout(ANSWER_S_MAX):
                     await writer.drain()
-        except (OSError, TimeoutError):
+        except OSError, TimeoutError:
             pass  # the client disconnected, or does not read the answer
         finally:
             with contextlib.suppress(OSError):

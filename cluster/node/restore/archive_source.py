@@ -1,7 +1,5 @@
 """Recovers the state from a directory of backups and archive files."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
@@ -334,7 +332,7 @@ def apply_archives(
         problems = _apply_readable_archives(
             files, incarnation_files, copy, keys, directory, until, on_entry, check_digest
         )
-    except (DatastoreError, NodeError):
+    except DatastoreError, NodeError:
         check_unproven_entries()
         raise
     check_unproven_entries()

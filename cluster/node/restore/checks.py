@@ -4,8 +4,6 @@ Two kinds of checks are elsewhere: `source.py` checks the files that are read, a
 compares this machine's clock with the last entry.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from cluster.node.certificates.checks import check_authority, check_issuer_is_valid

@@ -6,8 +6,6 @@
 4. If all that is in order, each cluster's latest state is read as a drill reads it, which also notices renamed files.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
@@ -144,7 +142,7 @@ def _read_identity(files: Files, incarnation_files: IncarnationFiles) -> Identit
     for path in paths:
         try:
             return header_of(files, path).identity
-        except (Damaged, NotFound):
+        except Damaged, NotFound:
             continue
     return None
 

@@ -5,8 +5,6 @@ of the site may have written beside the real one, and reverted nodes continue th
 highest number does not tell which one was in use, so `choose_histories` chooses only if the times leave no doubt.
 """
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence

@@ -7,8 +7,6 @@ has the entries 150 to 200. The replay loads the backup, applies the archive, an
 journal. If the archive ended at entry 140, the replay would stop there, and go on with the next backup or data file.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -261,7 +259,7 @@ class HistoryReplay:
                 continue
             try:
                 loaded = self._load(part, backup)
-            except (DatastoreError, NodeError):
+            except DatastoreError, NodeError:
                 continue  # the replay reports what it needs and can't read
             if not shows_all_use(copy.state, loaded.state):
                 return copy

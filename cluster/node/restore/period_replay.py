@@ -7,7 +7,7 @@ history of the cluster, continues with the next backup after a gap, and says wha
 import errno
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Final, Generic, Protocol, TypeVar
+from typing import Final, Protocol
 
 from cluster.node.errors import DataRefusedError, DirectoryError, NewerDataError, NodeError
 from cluster.node.restore.archive_source import (
@@ -42,11 +42,8 @@ class Observer(Protocol):
         """Called when no further entry follows this state."""
 
 
-ObserverT = TypeVar("ObserverT", bound=Observer)
-
-
 @dataclass(slots=True)
-class ReplayResult(Generic[ObserverT]):
+class ReplayResult[ObserverT: Observer]:
     """The result of a replay. `missing` has the first and last time of each period left out; these may overlap."""
 
     observer: ObserverT
@@ -63,7 +60,7 @@ class _StartOver(Exception):
 
 
 @dataclass(slots=True)
-class PeriodReplay(Generic[ObserverT]):
+class PeriodReplay[ObserverT: Observer]:
     """Replays the time from `since_ms` to `last_ms`. `check` raises DataRefusedError for a backup of a stranger."""
 
     files: Files

@@ -9,8 +9,6 @@ So there is either a whole node or none.
 | the rename, and the directory's sync | no directory of this name, or the whole node |
 """
 
-from __future__ import annotations
-
 import contextlib
 import shutil
 from collections.abc import Callable

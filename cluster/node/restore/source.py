@@ -5,8 +5,6 @@ is never changed, and every file is verified before use. Of several copies, the 
 the recovery target is used. Damaged copies are reported.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial

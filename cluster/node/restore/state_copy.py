@@ -1,7 +1,5 @@
 """One copy of the state, read whole. Each source of a restore has one or more copies."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """Finds the histories in a folder of backups and archive files. It reads no more than `histories` needs to choose."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress

@@ -4,8 +4,6 @@
 the files are read. So a finding is a suspicion until `scrub` has compared it with the files that are expected by then.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import re

@@ -13,8 +13,6 @@ No file is removed before its replacement is on the disk (datastore/DESIGN.md). 
 next scan finds the damage again.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import Callable

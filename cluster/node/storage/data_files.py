@@ -5,11 +5,8 @@ loop and takes milliseconds; packing and sealing it happens in the thread, in sm
 transfers have another thread. DESIGN.md lists what a crash at each step leaves.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container, Sequence
 from dataclasses import dataclass
-from typing import TypeVar
 
 from structlog.typing import FilteringBoundLogger
 
@@ -32,8 +29,6 @@ from datastore.journal import Journal
 from datastore.keys import KeyRing
 from datastore.resealing import opens_only_with, reseal_data_file, reseal_segment
 from datastore.sealed import append_to_large_file
-
-T = TypeVar("T")
 
 NAME_BYTES = 8
 
@@ -234,7 +229,7 @@ class DataFiles:
         file = self.kept.publish(path, index, self._wall_ms(), aside)
         return _PublishedFile(data_file, self.kept.expected.oldest_index, file)
 
-    def run_between_writes(
+    def run_between_writes[T](
         self, work: Callable[[], T], then: Callable[[T], None], failed: Callable[[Exception], None]
     ) -> None:
         """Run `work` in the thread that writes data files, so that none is written meanwhile.

@@ -4,8 +4,6 @@ The node notes the free space after each hour that it has run, so the files of o
 time: a jump of the clock changes nothing, and what was written while the node was stopped counts as a single step.
 """
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 from collections.abc import Callable, Sequence

@@ -4,8 +4,6 @@ All methods run in the worker thread that writes data files, so `expected` match
 changed the files.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from structlog.typing import FilteringBoundLogger

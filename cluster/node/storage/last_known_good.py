@@ -4,8 +4,6 @@ Nothing is changed. A data file counts as good only after it was read to its end
 counts.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Callable
 from dataclasses import dataclass, replace

@@ -4,8 +4,6 @@ A node never starts empty, and never starts with less than it had. If a file can
 the error names the file, and nothing is changed. DESIGN.md lists what a crash at each step leaves.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -160,7 +158,7 @@ def _load_current(
 def _is_good(files: Files, path: str, keys: KeyUnwrapper) -> bool:
     try:
         load_data_file(files, path, keys, None)
-    except (Damaged, DataRefusedError, NotFound):
+    except Damaged, DataRefusedError, NotFound:
         return False
     return True
 

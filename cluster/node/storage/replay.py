@@ -3,8 +3,6 @@
 No node has to run. The resulting state is the one that every node had at that entry.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 

@@ -3,8 +3,6 @@
 They stay readable after the files are renamed or deleted.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from cluster.raft.snapshot_transfer import SnapshotMeta

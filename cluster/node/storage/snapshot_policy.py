@@ -1,7 +1,5 @@
 """Decides when the state is written to a new data file: by the journal's growth, or by the age of the last one."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from cluster.node.configuration.options import SnapshotOptions

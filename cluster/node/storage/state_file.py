@@ -1,7 +1,5 @@
 """Writes the replicated state to a data file, and loads it from one."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Sequence
 from hmac import compare_digest
 from ipaddress import ip_address, ip_network
-from typing import Any, TypeAlias
+from typing import Any
 
 from grpc import aio
 from msgspec.structs import asdict
@@ -23,7 +23,7 @@ from watchword.v1 import api_keys_pb2 as messages
 
 # ruff: noqa: N802 - methods are named as in the contract
 
-Context: TypeAlias = aio.ServicerContext[Any, Any]
+type Context = aio.ServicerContext[Any, Any]
 
 
 class ApiKeysService(api_keys_pb2_grpc.ApiKeysServicer):

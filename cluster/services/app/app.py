@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import msgspec
 from google.protobuf.message import DecodeError
@@ -42,7 +42,7 @@ from watchword.v1 import app_pb2_grpc, phones_pb2
 
 # ruff: noqa: ARG002, N802 - methods have names and arguments as in the contract
 
-Context: TypeAlias = aio.ServicerContext[Any, Any]
+type Context = aio.ServicerContext[Any, Any]
 
 _encode: Final = msgspec.msgpack.Encoder().encode
 _ACTIVATED: Final = {

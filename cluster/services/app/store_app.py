@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from datetime import UTC, datetime
 from functools import lru_cache
 from hashlib import blake2b
-from typing import Any, Final, TypeAlias, TypeVar
+from typing import Any, Final
 
 import msgspec
 from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
@@ -48,8 +48,7 @@ from watchword.v1.app_pb2 import ActivateResponse, AnswerResponse
 
 # ruff: noqa: N802 - methods are named as in the contract
 
-Context: TypeAlias = aio.ServicerContext[Any, Any]
-T = TypeVar("T")
+type Context = aio.ServicerContext[Any, Any]
 
 KEY_BITS: Final = 2_048
 PHONE_KEY_BITS: Final = range(2_048, 8_193)
@@ -141,7 +140,7 @@ class StoreAppService(store_app_pb2_grpc.StoreAppServicer):
     async def _is_signed(self, token: Token, signature: bytes, parts: Sequence[str], context: Context) -> bool:
         return await self._run(lambda: is_signed(token.secret, signature, parts), context)
 
-    async def _run(self, work: Callable[[], T], context: Context) -> T:
+    async def _run[T](self, work: Callable[[], T], context: Context) -> T:
         deadline = asyncio.get_running_loop().time() + budget_s(context.time_remaining)
         return await self._hashes.run(work, 1, current_caller().identity, deadline)
 
@@ -225,7 +224,7 @@ def _key_of(public_key: bytes) -> rsa.RSAPublicKey | None:
     """Parse a phone's public key. Returns None unless it is an RSA key of an allowed size."""
     try:
         key = load_der_public_key(public_key)
-    except (ValueError, UnsupportedAlgorithm):
+    except ValueError, UnsupportedAlgorithm:
         return None
     return key if isinstance(key, rsa.RSAPublicKey) and key.key_size in PHONE_KEY_BITS else None
 

@@ -1,7 +1,5 @@
 """The interface through which the Events service reads the node's audit trail."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncGenerator, Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
@@ -218,7 +216,7 @@ class SourceClosed(Exception):
 
 
 class EventSource(Protocol):
-    def read(self, wanted: Wanted, *, limit: int, follow: bool) -> AsyncGenerator[EventBatch, None]:
+    def read(self, wanted: Wanted, *, limit: int, follow: bool) -> AsyncGenerator[EventBatch]:
         """The last `limit` events that match, oldest first. With `follow`, new events come after them.
 
         A batch comes at least every quarter of a second, even if it is empty.
@@ -228,7 +226,7 @@ class EventSource(Protocol):
         """
         ...
 
-    def files(self) -> AsyncGenerator[FilePart, None]:
+    def files(self) -> AsyncGenerator[FilePart]:
         """The files of all trails that the node has."""
         ...
 

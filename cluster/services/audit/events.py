@@ -5,7 +5,7 @@ import re
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import aclosing
 from itertools import accumulate
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from grpc import aio
 
@@ -30,7 +30,7 @@ from cluster.state.core.names import STAFF_USER
 from cluster.state.core.pseudonyms import PSEUDONYM_BYTES
 from watchword.v1 import authentication_pb2, events_pb2, events_pb2_grpc
 
-Context: TypeAlias = aio.ServicerContext[Any, Any]
+type Context = aio.ServicerContext[Any, Any]
 
 DECISION_PREFIX: Final = "DECISION_"
 REASON_PREFIX: Final = "REASON_"

@@ -2,7 +2,7 @@
 
 import asyncio
 from contextlib import suppress
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import msgspec
 from grpc import aio
@@ -30,7 +30,7 @@ from cluster.state.members.versions import can_propose
 from cluster.state.tokens.records import TOKENS
 from watchword.v1 import backup_pb2, backup_pb2_grpc
 
-Context: TypeAlias = aio.ServicerContext[Any, Any]
+type Context = aio.ServicerContext[Any, Any]
 Response: Final = backup_pb2.CreateBackupResponse
 
 

@@ -1,7 +1,5 @@
 """The interface through which the Backup service gets encrypted backups and token exports from the node."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass

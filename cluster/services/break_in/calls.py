@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Generator, Mapping
 from enum import StrEnum
 from time import monotonic
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from cluster.services import limits
 from cluster.services.break_in import lost_methods, remaining
@@ -32,7 +32,6 @@ from watchword.v1 import break_in_pb2 as messages
 
 # ruff: noqa: N802 - methods are named as in the contract
 
-W = TypeVar("W", bound=StrEnum)
 
 APPLICATIONS_SHOWN: Final = 10
 PAGE_S: Final = 1.0  # a page of the plan ends early after this time, since a site may have many applications
@@ -190,7 +189,7 @@ def _check_text(field: str, text: str) -> str:
     return fields.check_max_bytes(field, text, _TEXT_BYTES_MAX)
 
 
-def _word(field: str, words: type[W], text: str) -> W:
+def _word[W: StrEnum](field: str, words: type[W], text: str) -> W:
     try:
         return words(text)
     except ValueError:

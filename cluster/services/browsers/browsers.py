@@ -4,7 +4,7 @@ import asyncio
 import re
 from collections.abc import Sequence
 from hashlib import sha256
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from grpc import aio
 from msgspec.structs import astuple, replace
@@ -54,7 +54,7 @@ from watchword.v1.identities_pb2 import GetClaimsResponse
 
 # ruff: noqa: N802 - methods are named as in the contract
 
-Context: TypeAlias = aio.ServicerContext[Any, Any]
+type Context = aio.ServicerContext[Any, Any]
 
 SECRET_BYTES: Final = 32
 HINTS_MAX: Final = 4

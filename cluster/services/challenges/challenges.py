@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Callable
 from functools import partial
 from hashlib import blake2b
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import msgspec
 from grpc import aio
@@ -54,7 +54,7 @@ from watchword.v1 import people_pb2
 
 # ruff: noqa: N802 - methods are named as in the contract
 
-Context: TypeAlias = aio.ServicerContext[Any, Any]
+type Context = aio.ServicerContext[Any, Any]
 
 _encode: Final = msgspec.msgpack.Encoder().encode
 _ADVICE: Final = {

@@ -4,7 +4,7 @@ import asyncio
 import re
 from collections.abc import Callable, Iterator
 from hmac import compare_digest
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import msgspec
 from grpc import aio
@@ -39,9 +39,9 @@ from watchword.v1 import errands_pb2_grpc, people_pb2
 
 # ruff: noqa: N802 - methods are named as in the contract
 
-Context: TypeAlias = aio.ServicerContext[Any, Any]
+type Context = aio.ServicerContext[Any, Any]
 # Releases the lease with this name, epoch and expiry time.
-ReturnLease: TypeAlias = Callable[[str, int, int], None]
+type ReturnLease = Callable[[str, int, int], None]
 
 BEAT_S: Final = 2.0  # the maximum interval between two messages
 RENEWAL_S: Final = 1.5  # the time that a connector has to renew its lease after it loses its node

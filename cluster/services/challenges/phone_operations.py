@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Iterator
 from contextlib import suppress
-from typing import Any, TypeAlias
+from typing import Any
 
 from google.protobuf.message import DecodeError
 from grpc import aio
@@ -34,7 +34,7 @@ from watchword.v1 import phones_pb2 as messages
 
 # ruff: noqa: ARG002, N802 - methods have names and arguments as in the contract
 
-Context: TypeAlias = aio.ServicerContext[Any, Any]
+type Context = aio.ServicerContext[Any, Any]
 
 
 def routes_of(state: State, name: str) -> Iterator[messages.Route]:

@@ -1,7 +1,7 @@
 """The Administration calls for clients and their certificates."""
 
 from hashlib import sha256
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from grpc import aio
 from msgspec.structs import asdict
@@ -26,7 +26,7 @@ from watchword.v1.api_keys_pb2 import AddApiKeyRequest
 
 # ruff: noqa: N802 - methods are named as in the contract
 
-Context: TypeAlias = aio.ServicerContext[Any, Any]
+type Context = aio.ServicerContext[Any, Any]
 
 ROLES: Final = {
     messages.ROLE_OPERATOR: Role.OPERATOR,

@@ -1,7 +1,7 @@
 """The Cluster calls for leases."""
 
 from collections.abc import Callable
-from typing import Any, TypeAlias
+from typing import Any
 
 from grpc import aio
 
@@ -16,7 +16,7 @@ from watchword.v1 import leases_pb2 as messages
 
 # ruff: noqa: ARG002, N802 - methods have names and arguments as in the contract
 
-Context: TypeAlias = aio.ServicerContext[Any, Any]
+type Context = aio.ServicerContext[Any, Any]
 
 
 class LeaseAdministration(cluster_pb2_grpc.ClusterServicer):

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 from hashlib import sha256
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from grpc import aio
 
@@ -24,7 +24,7 @@ from watchword.v1 import cluster_pb2_grpc
 
 # ruff: noqa: N802 - methods are named as in the contract
 
-Context: TypeAlias = aio.ServicerContext[Any, Any]
+type Context = aio.ServicerContext[Any, Any]
 PAGE_BYTES: Final = 512 * 1024  # a page ends with the holder that exceeds this
 
 

@@ -8,13 +8,12 @@ DESIGN.md says for each stream whether it needs this.
 """
 
 from collections.abc import Callable
-from typing import TypeAlias
 
 from cluster.services.core.node_interfaces import Unavailable, UnavailableCause
 from cluster.services.core.refusals import error_of_unavailable
 
 # Returns why this node doesn't get the cluster's changes, or None if it does. An ordinary election is no such cause.
-StaleCause: TypeAlias = Callable[[], UnavailableCause | None]
+type StaleCause = Callable[[], UnavailableCause | None]
 
 
 def require_current(stale_cause: StaleCause) -> None:

@@ -12,7 +12,7 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, Final, NoReturn, TypeAlias
+from typing import Any, Final, NoReturn
 
 import grpc
 from google.protobuf.message import DecodeError
@@ -42,8 +42,8 @@ from cluster.state.core.records import Role
 from watchword.api_keys import ADDRESS_METADATA, KEY_METADATA
 
 # gRPC's handlers are of any request and response; their types are checked where they are made.
-Handler: TypeAlias = "grpc.RpcMethodHandler[Any, Any]"
-Context: TypeAlias = aio.ServicerContext[Any, Any]
+type Handler = grpc.RpcMethodHandler[Any, Any]
+type Context = aio.ServicerContext[Any, Any]
 
 INCARNATION_KEY: Final = "watchword-incarnation"
 FRAMES_LOGGED_MAX: Final = 12
@@ -418,7 +418,7 @@ def _wrap_deserializer(deserializer: Callable[[bytes], Any] | None) -> Callable[
     def deserialize(data: bytes) -> Any:
         try:
             return deserializer(data)
-        except (DecodeError, ValueError):
+        except DecodeError, ValueError:
             return MALFORMED
 
     return deserialize

@@ -9,7 +9,7 @@ from __future__ import annotations  # gRPC's types are generic in their stubs on
 import asyncio
 from collections.abc import Iterable
 from contextlib import suppress
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import grpc
 from grpc import aio
@@ -19,8 +19,8 @@ from cluster.services import limits
 from cluster.services.core.gate import current_caller
 from cluster.services.errors import CallError, ErrorKind
 
-Context: TypeAlias = aio.ServicerContext[Any, Any]
-Response: TypeAlias = health_pb2.HealthCheckResponse
+type Context = aio.ServicerContext[Any, Any]
+Response = health_pb2.HealthCheckResponse
 
 AUTHORIZED_AGAIN_S: Final = 10.0  # the interval between checks of a watcher's certificate and roles
 

@@ -4,14 +4,14 @@ The hold is no part of the replicated state's rules: a sign-in that has reached 
 """
 
 from collections.abc import Callable
-from typing import Final, TypeAlias
+from typing import Final
 
 from cluster.services.errors import CallError, ErrorKind
 from cluster.services.roles import ALLOWED
 from cluster.state.core.commands import Command, Effect
 
 # Returns the error that sign-ins get now, or None if they may go on.
-Hold: TypeAlias = Callable[[], ErrorKind | None]
+type Hold = Callable[[], ErrorKind | None]
 
 _SERVICES: Final = ("Authentication", "Challenges", "SelfService", "App", "StoreApp")
 _FURTHER: Final = ("Console/SignIn", "Phones/ReportFraud", "Site/CheckServiceAccount")

@@ -6,9 +6,7 @@ A thread would be no better: it holds the GIL for milliseconds at a time, and th
 import asyncio
 from collections.abc import Callable, Generator
 from time import perf_counter
-from typing import Final, TypeVar
-
-T = TypeVar("T")
+from typing import Final
 
 SLICE_S: Final = 0.0005
 
@@ -17,7 +15,7 @@ def no_pause() -> float:
     return 0.0
 
 
-async def run_in_slices(
+async def run_in_slices[T](
     work: Generator[None, None, T], slice_s: float = SLICE_S, pause_s: Callable[[], float] = no_pause
 ) -> T:
     """Run the generator `work`, which yields often, and return its result. Other tasks run after each slice.
@@ -36,7 +34,7 @@ async def run_in_slices(
             until = perf_counter() + slice_s
 
 
-def run_at_once(work: Generator[None, None, T]) -> T:
+def run_at_once[T](work: Generator[None, None, T]) -> T:
     """Run the generator `work` without a pause, and return its result."""
     while True:
         try:

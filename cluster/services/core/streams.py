@@ -14,14 +14,11 @@ from abc import ABC, abstractmethod
 from collections import Counter
 from collections.abc import AsyncIterator
 from dataclasses import dataclass
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from cluster.services import limits
 from cluster.services.core.gate import Context, current_caller
 from cluster.services.errors import CallError, ErrorKind
-
-Batch = TypeVar("Batch")
-Answer = TypeVar("Answer")
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,7 +59,7 @@ class Streams:
         for stream in self._streams:
             stream.drain()
 
-    async def run(self, stream: Stream[Batch, Any], batches: AsyncIterator[Batch], context: Context) -> None:
+    async def run[Batch](self, stream: Stream[Batch, Any], batches: AsyncIterator[Batch], context: Context) -> None:
         """Serve a stream until it ends.
 
         Raises:
@@ -91,7 +88,7 @@ class Streams:
             del self._open_by_identity[identity]
 
 
-class Stream(ABC, Generic[Batch, Answer]):
+class Stream[Batch, Answer](ABC):
     """An open stream of the current caller."""
 
     def __init__(self, stream_limits: StreamLimits) -> None:

@@ -1,7 +1,7 @@
 """The calls with which front ends record sign-ins and take disconnects."""
 
 from collections.abc import Callable
-from typing import Any, TypeAlias
+from typing import Any
 
 from grpc import aio
 
@@ -18,7 +18,7 @@ from watchword.v1 import disconnects_pb2 as messages
 
 # ruff: noqa: N802 - methods are named as in the contract
 
-Context: TypeAlias = aio.ServicerContext[Any, Any]
+type Context = aio.ServicerContext[Any, Any]
 
 
 class DisconnectCalls(challenges_pb2_grpc.ChallengesServicer):

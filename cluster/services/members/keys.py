@@ -1,7 +1,7 @@
 """The Cluster calls for the keys that encrypt the nodes' files."""
 
 from collections.abc import Iterable
-from typing import Any, TypeAlias
+from typing import Any
 
 from grpc import aio
 
@@ -23,7 +23,7 @@ from watchword.v1 import keys_pb2 as messages
 
 # ruff: noqa: N802 - methods are named as in the contract
 
-Context: TypeAlias = aio.ServicerContext[Any, Any]
+type Context = aio.ServicerContext[Any, Any]
 
 
 class KeyAdministration(cluster_pb2_grpc.ClusterServicer):

@@ -49,7 +49,7 @@ class Refusal(Struct, frozen=True):
     advice: str
 
     @classmethod
-    def from_error(cls, error: CallError) -> "Refusal":
+    def from_error(cls, error: CallError) -> Refusal:
         return cls(error.code.name, error.reason, error.text, error.advice)
 
 

@@ -4,7 +4,7 @@ Every name gets the prefix of the caller's application here, and no answer has t
 """
 
 from collections.abc import Callable
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from grpc import aio
 from msgspec.structs import asdict
@@ -29,7 +29,7 @@ from watchword.v1 import administration_pb2 as messages
 from watchword.v1.accounts_pb2 import ReportLostRequest
 from watchword.v1.codes_pb2 import IssueRecoveryCodesRequest
 
-Context: TypeAlias = aio.ServicerContext[Any, Any]
+type Context = aio.ServicerContext[Any, Any]
 
 _TOKEN_FIELDS: Final = frozenset(
     {"request_id", "user_id", "type", "algorithm", "digits", "period", "pending", "label", "receipt"}
@@ -53,7 +53,7 @@ def own_user_id(application: str, name: str) -> str:
     return owned_names.owned_id(application, fields.shown_text("user_id", name, owned_names.NAME_BYTES_MAX))
 
 
-def calls_of_owner(gateway: StateGateway) -> "OwnerCalls | None":
+def calls_of_owner(gateway: StateGateway) -> OwnerCalls | None:
     """The calls for the current caller, if it owns users."""
     application = owned_application(gateway.state, current_caller().identity)
     return OwnerCalls(gateway, application) if application else None

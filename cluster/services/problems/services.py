@@ -119,7 +119,7 @@ def _memory_of(state: State, name: str) -> _Memory:
     connector = state.read(CONNECTORS, name.encode())
     try:
         return _Memory() if connector is None else _memory.decode(connector.memory)
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except msgspec.DecodeError, UnicodeDecodeError:
         return _Memory()
 
 

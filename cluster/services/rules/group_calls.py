@@ -1,7 +1,7 @@
 """The calls of the Rules service that check, bind and list groups."""
 
 from collections.abc import Iterator
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from grpc import aio
 from msgspec.structs import asdict
@@ -24,7 +24,7 @@ from watchword.v1 import rules_pb2, rules_pb2_grpc
 
 # ruff: noqa: N802 - methods have names and arguments as in the contract
 
-Context: TypeAlias = aio.ServicerContext[Any, Any]
+type Context = aio.ServicerContext[Any, Any]
 # Of the groups that other directories ask one connector about, so that its report fits into one request.
 FOREIGN_GROUPS_MAX: Final = 200
 FOREIGN_NAMES_BYTES_MAX: Final = 8_000

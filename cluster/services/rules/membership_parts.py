@@ -44,7 +44,7 @@ class MembershipParts:
             raise
         self._seen = pieces
 
-    def _follow(self, pieces: FrozenPieces) -> Generator[None, None, None]:
+    def _follow(self, pieces: FrozenPieces) -> Generator[None]:
         """Removals come first, since a record may have moved to another piece."""
         changed = changed_pieces(pieces, self._seen)
         for is_removal in (True, False):
@@ -58,7 +58,7 @@ class MembershipParts:
                             self._parts[part][key] = piece[key]
                 yield
 
-    def _hash(self) -> Generator[None, None, None]:
+    def _hash(self) -> Generator[None]:
         for part in set(range(LIST_PARTS)) - self._digests.keys():
             accounts = defaultdict[str, list[tuple[str, tuple[str, ...]]]](list)
             for key, packed in self._parts[part].items():

@@ -27,7 +27,7 @@ class Policy:
     services: Mapping[str, Sequence[str]]
     other_tables: bytes = b""  # of some applications, in place of those in the site file
 
-    def with_proposal(self, index: RuleIndex | None, groups: Groups) -> "Policy":
+    def with_proposal(self, index: RuleIndex | None, groups: Groups) -> Policy:
         """The policy with other rules, if any are given, and with other groups for some applications."""
         return replace(self, index=index or self.index, permitted={**self.permitted, **groups})
 

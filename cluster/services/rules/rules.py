@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Collection, Iterable
 from hashlib import sha256
 from itertools import islice
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from grpc import aio
 
@@ -53,7 +53,7 @@ from watchword.v1 import rules_pb2 as messages
 
 # ruff: noqa: ARG002, N802 - methods have names and arguments as in the contract
 
-Context: TypeAlias = aio.ServicerContext[Any, Any]
+type Context = aio.ServicerContext[Any, Any]
 PAGE: Final = 200  # records that one call examines
 PAGE_BYTES: Final = 256 * 1024
 _REVISION_MAX: Final = 1 << 53

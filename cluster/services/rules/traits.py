@@ -8,7 +8,7 @@ and `applications.methods_for` read from these records.
 
 from collections.abc import Generator, Hashable, Iterable, Iterator
 from itertools import filterfalse, islice
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from cluster.state.app.records import APP_DEVICES
 from cluster.state.apply import State
@@ -40,7 +40,7 @@ class Traits(NamedTuple):
 
 
 # Batches of users' keys, each with the user's traits. None stands for those of a user who is like no other.
-Samples: TypeAlias = Iterable[Iterable[tuple[bytes, Traits | None]]]
+type Samples = Iterable[Iterable[tuple[bytes, Traits | None]]]
 
 
 def read_traits(state: State, key: bytes, user: User, details: UserDetails) -> Traits:

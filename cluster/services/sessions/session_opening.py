@@ -1,6 +1,6 @@
 """Opens a session with a code or a passkey, for users in a portal and for staff in the console."""
 
-from typing import Any, TypeAlias
+from typing import Any
 
 from grpc import aio
 
@@ -23,8 +23,8 @@ from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1.console_pb2 import StaffSignInRequest
 from watchword.v1.self_service_pb2 import OpenSessionRequest, ProveCallerRequest
 
-Context: TypeAlias = aio.ServicerContext[Any, Any]
-Request: TypeAlias = StaffSignInRequest | OpenSessionRequest | ProveCallerRequest
+type Context = aio.ServicerContext[Any, Any]
+type Request = StaffSignInRequest | OpenSessionRequest | ProveCallerRequest
 
 
 class SessionOpening:

@@ -1,7 +1,7 @@
 """The Administration calls for the replicated settings."""
 
 from collections.abc import Mapping
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 from uuid import uuid4
 
 from google.protobuf.descriptor import FieldDescriptor
@@ -34,7 +34,7 @@ from watchword.v1 import settings_pb2 as messages
 
 # ruff: noqa: ARG002, N802 - methods have names and arguments as in the contract
 
-Context: TypeAlias = aio.ServicerContext[Any, Any]
+type Context = aio.ServicerContext[Any, Any]
 
 # The settings that are enumerations, each with a mapping from the contract's numbers to the state's.
 _CHOICES: Final[Mapping[str, Mapping[int, int]]] = {

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncIterator, Callable
-from typing import Any, TypeAlias
+from typing import Any
 
 from grpc import aio
 
@@ -55,7 +55,7 @@ from watchword.v1.first_factor_pb2 import BeginPasswordChangeResponse, IdentifyB
 
 # ruff: noqa: N802 - methods are named as in the contract
 
-Context: TypeAlias = aio.ServicerContext[Any, Any]
+type Context = aio.ServicerContext[Any, Any]
 
 
 class AuthenticationService(IdentityAuthentication, FirstFactorCalls):

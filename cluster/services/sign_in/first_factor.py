@@ -1,6 +1,6 @@
 """The calls of first_factor.proto."""
 
-from typing import Any, TypeAlias
+from typing import Any
 
 from grpc import aio
 
@@ -39,7 +39,7 @@ from watchword.v1.authentication_pb2 import IdentifyByCodeResponse, Proof
 
 # ruff: noqa: N802 - methods are named as in the contract
 
-Context: TypeAlias = aio.ServicerContext[Any, Any]
+type Context = aio.ServicerContext[Any, Any]
 
 
 class FirstFactorCalls(authentication_pb2_grpc.AuthenticationServicer):

@@ -15,15 +15,13 @@ from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from hashlib import blake2b
 from hmac import compare_digest
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from cluster.services import limits
 from cluster.services.errors import CallError, ErrorKind
 from cluster.state.sign_in.records import PinHash
 from factors import pin as pins
 from factors.passcode import Split
-
-T = TypeVar("T")
 
 NICENESS: Final = 5
 WHOLE_BYTES: Final = 16
@@ -44,7 +42,7 @@ class HashPool:
         self.waiting = 0
         self._background = asyncio.Semaphore()
 
-    async def run(self, work: Callable[[], T], hashes: int, client: str = "", deadline: float | None = None) -> T:
+    async def run[T](self, work: Callable[[], T], hashes: int, client: str = "", deadline: float | None = None) -> T:
         """Run `work`, which makes so many hashes, in a thread, and return its result.
 
         If the caller is canceled, work that has not begun is dropped.
@@ -69,7 +67,7 @@ class HashPool:
             # Not UNAVAILABLE: a flood must not open the gateways that admit users during an outage.
             raise CallError(ErrorKind.CHECK_TOO_SLOW) from None
 
-    async def run_in_background(self, work: Callable[[], T]) -> T:
+    async def run_in_background[T](self, work: Callable[[], T]) -> T:
         """Run a background hash: one at a time, with pauses, so that sign-ins find free threads."""
         loop = asyncio.get_running_loop()
         async with self._background:

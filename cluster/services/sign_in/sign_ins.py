@@ -25,7 +25,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from enum import Enum, auto
 from functools import partial
-from typing import Final, TypeAlias, TypeVar
+from typing import Final
 
 import msgspec
 
@@ -83,9 +83,8 @@ from factors.ms_chap import Exchange
 from factors.otp import DIGITS, is_short_code
 from factors.passcode import LETTERED, Split, normalise, splits
 
-T = TypeVar("T")
 # Decides a request with the user's PIN record and one of its PINs (steps 1 to 3).
-Decide: TypeAlias = Callable[[Pin | None, PinHash | None], Awaitable[Result]]
+type Decide = Callable[[Pin | None, PinHash | None], Awaitable[Result]]
 
 STALE_TRIES_MAX: Final = 3  # how often one request may start at step 1
 # A client retries within 30 s; log time and the event loop's time may differ a little.
@@ -410,7 +409,7 @@ class SignIns:
         works = [partial(hashing.is_right_pin, typed, each) for each in pins_before]
         return any(await asyncio.gather(*(self._run_hashes(work, 1, origin) for work in works)))
 
-    async def _run_hashes(self, work: Callable[[], T], hashes: int, origin: RequestContext) -> T:
+    async def _run_hashes[T](self, work: Callable[[], T], hashes: int, origin: RequestContext) -> T:
         return await self._hashes.run(work, hashes, origin.client, origin.deadline)
 
     async def _propose(self, command: Command, origin: RequestContext, generated: PinGenerated | bytes = b"") -> Result:

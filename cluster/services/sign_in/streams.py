@@ -9,7 +9,7 @@ from __future__ import annotations  # gRPC's types are generic in their stubs on
 import asyncio
 from collections.abc import AsyncIterator, Callable
 from functools import partial
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 from weakref import WeakValueDictionary
 
 from grpc import aio
@@ -23,17 +23,17 @@ from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.state.core.results import Result
 from watchword.v1 import authentication_pb2 as messages
 
-Context: TypeAlias = aio.ServicerContext[Any, Any]
+type Context = aio.ServicerContext[Any, Any]
 
 TIMEOUT_MS_DEFAULT: Final = round(limits.DEADLINE_S_DEFAULT * 1000)
 TIMEOUT_MS_MAX: Final = round(limits.DEADLINE_S_MAX * 1000)
 
 
 # begin(request, identity, seconds, answered) starts a sign-in. `answered` is called once, after `begin` has returned.
-Begin: TypeAlias = Callable[[messages.VerifyRequest, str, float, Callable[[Result | CallError], None]], None]
+type Begin = Callable[[messages.VerifyRequest, str, float, Callable[[Result | CallError], None]], None]
 # Builds a client's response from a result. It depends on the client's roles, so each message needs a new one.
-Respond: TypeAlias = Callable[[Result, messages.VerifyRequest], messages.VerifyResponse]
-Answer: TypeAlias = tuple[messages.VerifyRequest, Result | CallError]
+type Respond = Callable[[Result, messages.VerifyRequest], messages.VerifyResponse]
+type Answer = tuple[messages.VerifyRequest, Result | CallError]
 
 
 class VerifyStreams(Streams):

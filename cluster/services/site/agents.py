@@ -3,7 +3,7 @@
 import time
 from collections.abc import Callable, Sequence
 from hashlib import sha256
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 from urllib.parse import urlsplit
 
 from grpc import aio
@@ -56,7 +56,7 @@ from watchword.v1 import site_pb2_grpc
 
 # ruff: noqa: ARG002, N802 - methods have names and arguments as in the contract
 
-Context: TypeAlias = aio.ServicerContext[Any, Any]
+type Context = aio.ServicerContext[Any, Any]
 PAGE_BYTES: Final = 512 * 1024  # a page ends with the secret that exceeds this
 REPORT_BYTES_MAX: Final = 24 * 1024
 CHECK_MS: Final = 120_000  # an agent that starts later does not answer a request for a check

@@ -28,7 +28,7 @@ def certificates_of(reads: Reads, application: str) -> list[SamlCertificate]:
             )
             for each in x509.load_pem_x509_certificates(saml_keys.value_of(reads, application))[:2]
         ]
-    except (ValueError, x509.InvalidVersion):
+    except ValueError, x509.InvalidVersion:
         return []  # if the application exists, its machines report the unusable key
 
 

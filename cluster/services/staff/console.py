@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Callable
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from grpc import aio
 from msgspec.structs import asdict
@@ -46,7 +46,7 @@ from watchword.v1.groups_pb2 import ListGroupsRequest, ListGroupsResponse
 
 # ruff: noqa: N802 - methods are named as in the contract
 
-Context: TypeAlias = aio.ServicerContext[Any, Any]
+type Context = aio.ServicerContext[Any, Any]
 
 NAME_SOUGHT_MS: Final = 3600 * 1000  # how far back to search for other forms of a user name
 NAME_SOUGHT_S: Final = 0.1  # the time limit of that search

@@ -5,7 +5,7 @@ from collections.abc import Callable, Generator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from time import monotonic
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from grpc import aio
 
@@ -48,7 +48,7 @@ from watchword.v1 import console_pb2_grpc
 
 # ruff: noqa: ARG002, N802 - methods have names and arguments as in the contract
 
-Context: TypeAlias = aio.ServicerContext[Any, Any]
+type Context = aio.ServicerContext[Any, Any]
 
 KEPT_UP_S: Final = 10.0
 PAUSE_S: Final = 0.002  # after each slice of background work

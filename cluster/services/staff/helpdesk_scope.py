@@ -6,7 +6,7 @@ and whether they are locked. Certificates and API keys with a scope read as befo
 
 from collections.abc import Callable, Generator, MutableSequence
 from functools import cache, partial
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from cluster.state.apply import State
 from cluster.state.core.names import STAFF_USER, client_prefix
@@ -17,7 +17,7 @@ from watchword.v1 import administration_pb2 as administration
 from watchword.v1 import console_pb2 as console
 from watchword.v1.rules_pb2 import ListForwardedResponse
 
-IsOwn: TypeAlias = Callable[[str], bool]
+type IsOwn = Callable[[str], bool]
 
 # The sign-in problems that describe the account itself, and not an attempt to sign in.
 _OF_ACCOUNTS: Final = frozenset(
@@ -39,7 +39,7 @@ def _is_own(state: State, scope: tuple[str, ...], user_id: str) -> bool:
     return state.read_packed(USERS, user_id.encode()) is not None and scopes.manages(state, scope, user_id, now_ms)
 
 
-def limit(response: object, is_own: IsOwn) -> Generator[None, None, None]:
+def limit(response: object, is_own: IsOwn) -> Generator[None]:
     """Remove other users' sign-ins from a response.
 
     Paged lists of sign-ins and fraud reports ask `make_own_user_test` themselves.

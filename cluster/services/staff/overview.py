@@ -3,7 +3,7 @@
 from collections import Counter, defaultdict
 from collections.abc import Collection, Generator, Mapping
 from itertools import islice
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from cluster.services.staff.helpdesk_scope import IsOwn
 from cluster.state.apply import State
@@ -48,7 +48,7 @@ def fraud_reports(
     return sorted(found, key=lambda each: -each.at_ms), count
 
 
-_Key: TypeAlias = tuple[int, int, str]  # a reason, a method and an application
+type _Key = tuple[int, int, str]  # a reason, a method and an application
 
 
 class _Hour(NamedTuple):

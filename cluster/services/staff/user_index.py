@@ -94,7 +94,7 @@ _IS_IN: Final[Mapping[int, tuple[tuple[Table[Any], ...], Callable[[State, bytes,
 }
 
 
-Steps = Generator[None, None, None]
+Steps = Generator[None]
 
 
 class _Try(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -403,7 +403,7 @@ class UserIndex:
                 yield
         return Found(tuple(key.decode() for key in best[:limit]), len(best) <= limit, total)
 
-    def _find_matches(self, state: State, search: Wanted, now_ms: int) -> Generator[Sequence[bytes], None, None]:
+    def _find_matches(self, state: State, search: Wanted, now_ms: int) -> Generator[Sequence[bytes]]:
         """Yield the keys of the matching users, in batches."""
         states = _bytes_in(frozenset(search.states), _set_up(state, now_ms))
         numbers: Iterable[int] = self._places.parts_with_words(search.words)
@@ -479,7 +479,7 @@ class UserIndex:
         return [each for each in STATES if each in known or (each in _IS_IN and _IS_IN[each][1](state, key, now_ms))]
 
 
-def _scan_small_table(state: State, states: Sequence[int], now_ms: int) -> Generator[Sequence[bytes], None, None]:
+def _scan_small_table(state: State, states: Sequence[int], now_ms: int) -> Generator[Sequence[bytes]]:
     """Yield the keys of the users who are in all of these states, in batches."""
     seen: set[bytes] = set()
     for table in _IS_IN[states[0]][0]:

@@ -1,7 +1,7 @@
 """The Administration calls for PINs, and for codes that are issued to users."""
 
 from collections.abc import Callable, Sequence
-from typing import Any, TypeAlias
+from typing import Any
 
 from grpc import aio
 
@@ -29,7 +29,7 @@ from watchword.v1 import codes_pb2 as messages
 
 # ruff: noqa: N802 - methods are named as in the contract
 
-Context: TypeAlias = aio.ServicerContext[Any, Any]
+type Context = aio.ServicerContext[Any, Any]
 
 
 class CodeAdministration(administration_pb2_grpc.AdministrationServicer):

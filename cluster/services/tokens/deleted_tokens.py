@@ -1,7 +1,7 @@
 """The calls that delete tokens, and list and restore deleted ones, as a part of Administration."""
 
 from itertools import islice
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from grpc import aio
 
@@ -21,7 +21,7 @@ from watchword.v1 import administration_pb2_grpc
 
 # ruff: noqa: N802 - methods are named as in the contract
 
-Context: TypeAlias = aio.ServicerContext[Any, Any]
+type Context = aio.ServicerContext[Any, Any]
 
 PAGE: Final = 100  # also the number of IDs in one request
 

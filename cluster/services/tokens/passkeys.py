@@ -18,7 +18,7 @@ from fnmatch import fnmatchcase
 from functools import partial
 from hashlib import blake2b, sha256
 from hmac import compare_digest
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import msgspec
 from cryptography.exceptions import InvalidSignature
@@ -60,8 +60,6 @@ from cluster.state.site.records import PLUGIN_ORIGINS, PluginOrigins
 from cluster.state.tokens.passkeys import digest_of, handle_of, token_id_of
 from cluster.state.tokens.records import TOKENS, Token, TokenType
 from cluster.state.users.records import USERS
-
-T = TypeVar("T")
 
 CHALLENGE_MS: Final = 5 * 60 * 1000
 _RANDOM_BYTES: Final = 16
@@ -224,7 +222,7 @@ class Passkeys:
                 server.authenticate_complete(
                     _expected_state(challenge), [AttestedCredentialData(token.secret)], response
                 )
-            except (ValueError, InvalidSignature):
+            except ValueError, InvalidSignature:
                 right = False
             facts = PasskeyFacts(right, digest_of(token.secret), response.response.authenticator_data.counter)
             return CheckedAssertion(token_id, expiring.key_of(challenge), _encode(facts))
@@ -243,7 +241,7 @@ class Passkeys:
             expected = _expected_state(approval_challenge(*signed))
             try:
                 server.authenticate_complete(expected, [AttestedCredentialData(token.secret)], response)
-            except (ValueError, InvalidSignature):
+            except ValueError, InvalidSignature:
                 return PasskeyFacts(False, digest_of(token.secret))
             return PasskeyFacts(True, digest_of(token.secret), response.response.authenticator_data.counter)
 
@@ -265,7 +263,7 @@ class Passkeys:
             challenge = response.response.client_data.challenge
             try:
                 authenticator_data: AuthenticatorData = server.register_complete(_expected_state(challenge), response)
-            except (ValueError, InvalidSignature):
+            except ValueError, InvalidSignature:
                 return None
             if authenticator_data.credential_data is None or not self._is_own_challenge(challenge, session):
                 return None
@@ -277,7 +275,7 @@ class Passkeys:
 
         return await self._run(verify, origin)
 
-    async def _run(self, work: Callable[[], T], origin: RequestContext) -> T:
+    async def _run[T](self, work: Callable[[], T], origin: RequestContext) -> T:
         try:
             return await self._hashes.run(work, 1, origin.client, origin.deadline)
         except _MALFORMED:
@@ -384,7 +382,7 @@ def _parse_response(text: str) -> Mapping[str, Any]:
         raise _malformed_error()
     try:
         parsed = json.loads(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise _malformed_error() from None
     if not isinstance(parsed, dict):
         raise _malformed_error()

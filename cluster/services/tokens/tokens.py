@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Callable
 from functools import partial
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from grpc import aio
 from msgspec.structs import asdict
@@ -30,7 +30,7 @@ from watchword.v1 import administration_pb2_grpc
 
 # ruff: noqa: N802 - methods are named as in the contract
 
-Context: TypeAlias = aio.ServicerContext[Any, Any]
+type Context = aio.ServicerContext[Any, Any]
 
 CHECKED_AT_ONCE: Final = 20  # takes about a millisecond
 PARTS_A_PAGE: Final = 10  # each takes a few milliseconds

@@ -1,7 +1,7 @@
 """The Administration calls for lost phones, displayed setup links, and approvals."""
 
 from collections.abc import Generator
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from grpc import aio
 
@@ -32,7 +32,7 @@ from watchword.v1 import administration_pb2_grpc, browsers_pb2
 
 # ruff: noqa: N802 - methods are named as in the contract
 
-Context: TypeAlias = aio.ServicerContext[Any, Any]
+type Context = aio.ServicerContext[Any, Any]
 
 LISTED_MAX: Final = 200  # users in one response
 NAMED_MAX: Final = 64  # devices or fields in one request

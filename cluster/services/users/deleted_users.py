@@ -2,7 +2,7 @@
 
 import re
 from itertools import islice
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from grpc import aio
 
@@ -21,7 +21,7 @@ from watchword.v1 import identities_pb2 as messages
 
 # ruff: noqa: N802 - methods are named as in the contract
 
-Context: TypeAlias = aio.ServicerContext[Any, Any]
+type Context = aio.ServicerContext[Any, Any]
 
 PAGE: Final = 200
 _PERMANENT_ID: Final = re.compile(rf"(?:[0-9a-f]{{{2 * PERMANENT_ID_BYTES}}})?")

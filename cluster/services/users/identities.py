@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 from itertools import islice
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from grpc import aio
 from msgspec.structs import replace
@@ -43,7 +43,7 @@ from watchword.v1 import identities_pb2 as messages
 
 # ruff: noqa: N802 - methods are named as in the contract
 
-Context: TypeAlias = aio.ServicerContext[Any, Any]
+type Context = aio.ServicerContext[Any, Any]
 
 USERS_SCANNED_MAX: Final = 500
 _SELECTIONS: Final = {messages.UserSelection.Value(f"USER_SELECTION_{name}"): each for name, each in SELECTIONS.items()}

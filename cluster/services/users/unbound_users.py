@@ -30,7 +30,7 @@ class UnboundUsers:
             await run_in_slices(self._refresh(state))
         return (each for each in self._keys.starting_at(key) if state.read_packed(USERS, each) is not None)
 
-    def _refresh(self, state: State) -> Generator[None, None, None]:
+    def _refresh(self, state: State) -> Generator[None]:
         pieces: dict[Table[Any], FrozenPieces] = {table: state.pieces(table) for table in (USERS, USER_DETAILS)}
         for table, own in pieces.items():
             for piece, former in changed_pieces(own, self._seen.get(table, ())):

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Callable, Collection
 from contextlib import suppress
 from functools import partial
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import msgspec
 from google.protobuf.descriptor import FieldDescriptor
@@ -71,7 +71,7 @@ from watchword.v1.groups_pb2 import SetMembershipRequest, SetMembershipResponse
 
 # ruff: noqa: N802 - methods are named as in the contract
 
-Context: TypeAlias = aio.ServicerContext[Any, Any]
+type Context = aio.ServicerContext[Any, Any]
 
 TRIES_MAX: Final = 3
 CHECKED_AT_ONCE: Final = 20  # takes one or two milliseconds

@@ -275,7 +275,7 @@ def is_copied(device: AppDevice, facts: PasskeyFacts) -> bool:
 def facts_of(context: Context) -> PasskeyFacts:
     try:
         return _facts.decode(context.generated)
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except msgspec.DecodeError, UnicodeDecodeError:
         raise Refused(Code.INVALID_ARGUMENT, "generated") from None
 
 

@@ -123,7 +123,7 @@ class WebSessions(Record, frozen=True):
     def for_sign_out(self) -> tuple[SpentSession, ...]:
         return (*self.spent, *(each.as_spent for each in self.sessions))
 
-    def with_only(self, sessions: tuple[WebSession, ...], command_version: int) -> "WebSessions":
+    def with_only(self, sessions: tuple[WebSession, ...], command_version: int) -> WebSessions:
         """The record with only these sessions. All others become spent."""
         if command_version < features.SPENT_SESSIONS:
             return replace(self, sessions=sessions)

@@ -610,7 +610,7 @@ def _check_fields(command: BeginChallenge) -> None:
 def _facts_of(context: Context) -> BeginFacts:
     try:
         facts = _facts.decode(context.generated)
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except msgspec.DecodeError, UnicodeDecodeError:
         raise Refused(Code.INVALID_ARGUMENT, "generated") from None
     if len(facts.random) != RANDOM_BYTES:
         raise Refused(Code.INVALID_ARGUMENT, "generated")

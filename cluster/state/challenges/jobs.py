@@ -254,5 +254,5 @@ def _result_with_next(next_: Next, *events: Event) -> Result:
 def _facts_of(context: Context) -> ReportFacts:
     try:
         return _facts.decode(context.generated)
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except msgspec.DecodeError, UnicodeDecodeError:
         raise Refused(Code.INVALID_ARGUMENT, "generated") from None

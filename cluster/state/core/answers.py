@@ -5,17 +5,13 @@
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from cluster.state.core.results import Result
 
-T = TypeVar("T")
-U = TypeVar("U")
-N = TypeVar("N", bound=int)
-
 
 @dataclass(frozen=True)
-class AnswerType(Generic[T]):
+class AnswerType[T]:
     """An encoding, which the handler uses, and its decoder."""
 
     encode: Callable[[T], str]
@@ -26,19 +22,19 @@ class AnswerType(Generic[T]):
         return self.decode(result.value)
 
 
-def integer_of(kind: Callable[[int], N]) -> AnswerType[N]:
+def integer_of[N: int](kind: Callable[[int], N]) -> AnswerType[N]:
     """An integer, or a member of an IntEnum."""
     return AnswerType(lambda value: str(int(value)), lambda text: kind(int(text)))
 
 
-def optional(inner: AnswerType[T]) -> AnswerType[T | None]:
+def optional[T](inner: AnswerType[T]) -> AnswerType[T | None]:
     """A value that may be missing."""
     return AnswerType(
         lambda value: "" if value is None else inner.encode(value), lambda text: inner.decode(text) if text else None
     )
 
 
-def pair(first: AnswerType[T], second: AnswerType[U]) -> AnswerType[tuple[T, U]]:
+def pair[T, U](first: AnswerType[T], second: AnswerType[U]) -> AnswerType[tuple[T, U]]:
     """Two values. The encoding of the first must not contain a space."""
 
     def decode(text: str) -> tuple[T, U]:

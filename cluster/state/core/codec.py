@@ -113,7 +113,7 @@ def unpack(packed: bytes, known: int = VERSION) -> Envelope | None:
         raise Newer(version)
     try:
         envelope = _envelope.decode(packed)
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except msgspec.DecodeError, UnicodeDecodeError:
         return None
     if envelope.version < features.EXTENDED_ENVELOPES and envelope.access is not NO_ACCESS:
         return None  # as in earlier releases
@@ -156,7 +156,7 @@ def unpack_group(payload: bytes) -> list[bytes] | None:
     """The head and the packed commands of a group, or None if the payload is not a group."""
     try:
         return _group.decode(payload)
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except msgspec.DecodeError, UnicodeDecodeError:
         return None
 
 

@@ -4,7 +4,7 @@ A state holds a vocabulary, so that a test can run programs of two versions side
 """
 
 from collections.abc import Callable, Iterable
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 import msgspec
 
@@ -16,9 +16,6 @@ from cluster.state.core.results import Result
 from cluster.state.core.store import Transaction
 
 Handler = Callable[[Transaction, Any, Context], Result]
-
-
-H = TypeVar("H", bound=Handler)
 
 
 class CommandHandler(NamedTuple):
@@ -57,7 +54,7 @@ def check_declaration(command: type[Command]) -> None:
         raise TypeError(f"{name} must declare when the console needs a passkey; add `passkey=` to its ACCESS")
 
 
-def handles(*commands: type[Command]) -> Callable[[H], H]:
+def handles[H: Handler](*commands: type[Command]) -> Callable[[H], H]:
     """Register a function as the handler of these commands. It returns a Result, or raises Refused."""
 
     def register(handler: H) -> H:
@@ -88,14 +85,14 @@ class CommandRegistry:
             return None
         try:
             return decoder.decode(envelope.contents)
-        except (msgspec.DecodeError, UnicodeDecodeError):
+        except msgspec.DecodeError, UnicodeDecodeError:
             return None
 
-    def with_wrapped_handlers(self, watch: Callable[[Handler], Handler]) -> "CommandRegistry":
+    def with_wrapped_handlers(self, watch: Callable[[Handler], Handler]) -> CommandRegistry:
         """The same vocabulary, with `watch` around each handler."""
         return CommandRegistry(self.version, (row._replace(handler=watch(row.handler)) for row in self.rows.values()))
 
-    def with_next_version(self, command: type[Command], handler: Handler) -> "CommandRegistry":
+    def with_next_version(self, command: type[Command], handler: Handler) -> CommandRegistry:
         """Return the vocabulary of a later program, whose next version adds this one command."""
         assert command.KIND not in self.rows, "kinds are never used anew"
         assert self.version + 1 == command.SINCE, "it comes with the next version"

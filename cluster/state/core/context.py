@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 from types import MappingProxyType
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 from cluster.state.core.names import KEY, STAFF_USER
 from cluster.state.core.records import NO_ACCESS, AccessContext, Record, Role
@@ -10,8 +10,6 @@ from cluster.state.core.results import ChangeEvent, Code, Event, Result
 from cluster.state.core.rule_index import NO_RULES, RuleIndex
 from cluster.state.core.store import IDENTITY, SINGLE, Table
 from cluster.state.settings.records import Rules
-
-R = TypeVar("R")
 
 
 class Context(Record, frozen=True):
@@ -68,7 +66,7 @@ class Context(Record, frozen=True):
 class Reads(Protocol):
     """Read access to records, which both the state and a transaction provide."""
 
-    def read(self, table: Table[R], key: bytes) -> R | None: ...
+    def read[R](self, table: Table[R], key: bytes) -> R | None: ...
     def read_packed(self, table: Table[Any], key: bytes) -> bytes | None: ...
     def keys(self, table: Table[Any]) -> Sequence[bytes]: ...
     def find(self, table: Table[Any], term: bytes) -> list[bytes]: ...

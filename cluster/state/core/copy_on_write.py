@@ -39,7 +39,7 @@ class CopyOnWriteDict:
         self._split = 0
 
     @classmethod
-    def from_columns(cls, keys: Sequence[bytes], values: Sequence[bytes]) -> "CopyOnWriteDict":
+    def from_columns(cls, keys: Sequence[bytes], values: Sequence[bytes]) -> CopyOnWriteDict:
         """Build a dict from these records. If a key occurs twice, the dict is shorter than `keys`."""
         result = cls()
         if not keys:
@@ -58,7 +58,7 @@ class CopyOnWriteDict:
         return result
 
     @classmethod
-    def from_frozen(cls, pieces: FrozenPieces) -> "CopyOnWriteDict":
+    def from_frozen(cls, pieces: FrozenPieces) -> CopyOnWriteDict:
         """Build a dict that shares the pieces that `freeze` has returned in this process."""
         result = cls()
         unsplit_count = 1 << (len(pieces).bit_length() - 1)
@@ -108,7 +108,7 @@ class CopyOnWriteDict:
         self._shared = bytearray(b"\1") * len(self._pieces)
         return tuple(self._pieces)
 
-    def copy(self) -> "CopyOnWriteDict":
+    def copy(self) -> CopyOnWriteDict:
         """Return an independent dict, which shares each piece until one of the two writes to it."""
         duplicate = copy(self)
         duplicate._pieces = list(self.freeze())  # noqa: SLF001 - of the same class

@@ -1,11 +1,9 @@
 """A store as it would be after a transaction, without a copy of its tables. Dry runs read it."""
 
 from collections.abc import Iterator, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 from cluster.state.core.store import SINGLE, Store, Table, Transaction
-
-R = TypeVar("R")
 
 
 class Overlay(Store):
@@ -17,7 +15,7 @@ class Overlay(Store):
         self._below = below
         self._transaction = transaction
 
-    def read(self, table: Table[R], key: bytes) -> R | None:
+    def read[R](self, table: Table[R], key: bytes) -> R | None:
         return self._transaction.read(table, key)
 
     def read_packed(self, table: Table[Any], key: bytes) -> bytes | None:
@@ -29,7 +27,7 @@ class Overlay(Store):
     def count_of(self, table: Table[Any], term: bytes) -> int:
         return self._transaction.count_of(table, term)
 
-    def read_single(self, table: Table[R]) -> R:
+    def read_single[R](self, table: Table[R]) -> R:
         record = self.read(table, SINGLE)
         assert record is not None, f"the state has a record {table.name}"
         return record

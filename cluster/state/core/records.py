@@ -5,7 +5,7 @@ milliseconds UTC of the log; 0 means never. There are no floats: msgspec refuses
 """
 
 from enum import StrEnum
-from typing import Final, TypeAlias
+from typing import Final
 
 from msgspec import Struct
 
@@ -16,7 +16,7 @@ REQUEST_ID_CHARACTERS_MAX: Final = 64
 REQUEST_IDS_KEPT_MS_MIN: Final = 60_000
 REQUEST_KEY_BYTES: Final = 32
 # Whether a service has found a typed PIN to be right. None, from command version 13 on: the text was no possible guess.
-PinFinding: TypeAlias = bool | None
+type PinFinding = bool | None
 
 
 class Record(Struct, frozen=True, array_like=True, forbid_unknown_fields=True, gc=False):

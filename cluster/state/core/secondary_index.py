@@ -14,7 +14,7 @@ class SecondaryIndex:
         self._terms = terms
         self._keys: dict[bytes, bytes | set[bytes]] = {}
 
-    def copy(self) -> "SecondaryIndex":
+    def copy(self) -> SecondaryIndex:
         duplicate = SecondaryIndex(self._terms)
         copied_sets: dict[bytes, bytes | set[bytes]] = {
             term: set(keys) for term, keys in self._keys.items() if isinstance(keys, set)

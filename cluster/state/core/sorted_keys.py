@@ -26,7 +26,7 @@ class SortedKeys(Sequence[bytes]):
         self._count = 0
 
     @classmethod
-    def from_keys(cls, keys: list[bytes]) -> "SortedKeys":
+    def from_keys(cls, keys: list[bytes]) -> SortedKeys:
         """Build the sequence from `keys`, which are sorted in place. That is very fast if they are already in order."""
         keys.sort()
         result = cls()
@@ -37,7 +37,7 @@ class SortedKeys(Sequence[bytes]):
             result._lasts.append(keys[-1])
         return result
 
-    def copy(self) -> "SortedKeys":
+    def copy(self) -> SortedKeys:
         duplicate = SortedKeys()
         duplicate._pieces = self._pieces.copy()
         duplicate._lasts = self._lasts.copy()

@@ -21,7 +21,7 @@ class SourcedGroup(NamedTuple):
     name: str
 
     @classmethod
-    def parse(cls, text: str) -> "SourcedGroup":
+    def parse(cls, text: str) -> SourcedGroup:
         """Parse a group as it was typed. For the groups of a rule, call `KnownGroups.parse_rule_group`."""
         source, colon, name = text.strip(" ").partition(":")
         if colon and LEASE_NAME.fullmatch(source):

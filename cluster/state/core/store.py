@@ -7,7 +7,7 @@ from bisect import bisect_left, insort
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from enum import Enum, auto
 from functools import cache
-from typing import Any, Final, Generic, TypeVar, cast
+from typing import Any, Final, cast
 
 import msgspec
 from msgspec.structs import astuple
@@ -18,14 +18,12 @@ from cluster.state.core.records import ClusterIdentity, RequestKey
 from cluster.state.core.secondary_index import SecondaryIndex, Terms
 from cluster.state.core.sorted_keys import SortedKeys
 
-R = TypeVar("R")
-
 _encoder: Final = msgspec.msgpack.Encoder()
 SINGLE: Final = b""  # the key of a table that has one record
 # Each feature declares its tables in its `records` module, which fills these.
-TABLES: Final[dict[str, "Table[Any]"]] = {}
-USER_TABLES: Final[list["Table[Any]"]] = []
-LARGE_ORDERED_TABLES: Final[list["Table[Any]"]] = []
+TABLES: Final[dict[str, Table[Any]]] = {}
+USER_TABLES: Final[list[Table[Any]]] = []
+LARGE_ORDERED_TABLES: Final[list[Table[Any]]] = []
 
 
 class AfterDeletion(Enum):
@@ -55,7 +53,7 @@ ERASED_IF_LOST: Final = AfterRevocation.ERASED_IF_LOST
 ENDED: Final = AfterRevocation.ENDED
 
 
-class Table(Generic[R]):
+class Table[R]:
     """Everything that is known about one table. development/tables.md is generated from these declarations."""
 
     __slots__ = (
@@ -177,7 +175,7 @@ class Store:
         self._indexes = {name: SecondaryIndex(table.terms) for name, table in TABLES.items() if table.terms}
 
     @classmethod
-    def from_frozen(cls, tables: Mapping[str, FrozenPieces]) -> "Store":
+    def from_frozen(cls, tables: Mapping[str, FrozenPieces]) -> Store:
         """Return a store that shares frozen tables, only to check them. It has neither indexes nor `keys_from`."""
         store = cls()
         store._tables = {name: CopyOnWriteDict.from_frozen(pieces) for name, pieces in tables.items()}
@@ -185,7 +183,7 @@ class Store:
         store._indexes = {}
         return store
 
-    def read(self, table: Table[R], key: bytes) -> R | None:
+    def read[R](self, table: Table[R], key: bytes) -> R | None:
         packed = self._tables[table.name].get(key)
         return None if packed is None else table.decode(packed)
 
@@ -200,7 +198,7 @@ class Store:
         """The number of records that have this term."""
         return self._indexes[table.name].count(term)
 
-    def read_single(self, table: Table[R]) -> R:
+    def read_single[R](self, table: Table[R]) -> R:
         """The record of a table that has exactly one record."""
         packed = self._tables[table.name].get(SINGLE)
         assert packed is not None, f"the state has a record {table.name}"
@@ -243,7 +241,7 @@ class Store:
             for key, packed in records:
                 index.add(key, packed)
 
-    def copy_without(self, names: Collection[str]) -> "Store":
+    def copy_without(self, names: Collection[str]) -> Store:
         """Return an independent store in which these tables are empty. It shares the records of the others."""
         duplicate = Store()
         duplicate._tables |= {name: each.copy() for name, each in self._tables.items() if name not in names}
@@ -295,7 +293,7 @@ class Transaction:
                 return self.writes[place]
         return self._store.read_packed(table, key)
 
-    def read(self, table: Table[R], key: bytes) -> R | None:
+    def read[R](self, table: Table[R], key: bytes) -> R | None:
         packed = self.read_packed(table, key)
         return None if packed is None else table.decode(packed)
 
@@ -342,7 +340,7 @@ class Transaction:
                 count -= 1
         return count
 
-    def without_changes(self) -> "Transaction":
+    def without_changes(self) -> Transaction:
         """A view without this transaction's changes."""
         return Transaction(self._store)
 
@@ -374,7 +372,7 @@ class Transaction:
                 count -= 1
         return count
 
-    def write(self, table: Table[R], key: bytes, record: R) -> None:
+    def write[R](self, table: Table[R], key: bytes, record: R) -> None:
         self._put(table, key, table.encode(record))
 
     def write_packed(self, table: Table[Any], key: bytes, packed: bytes) -> None:

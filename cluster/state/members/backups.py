@@ -70,7 +70,7 @@ def request_backup(transaction: Transaction, _command: RequestBackup, context: C
 def _decode_backup(context: Context) -> BackupMade:
     try:
         return _check_backup(_decode(context.generated), "generated")
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except msgspec.DecodeError, UnicodeDecodeError:
         raise Refused(Code.INVALID_ARGUMENT, "generated") from None
 
 

@@ -39,7 +39,7 @@ def comparable(records: Iterable[tuple[str, bytes, bytes]]) -> Iterator[tuple[st
 def _repack(table: Table[Any], packed: bytes) -> bytes:
     try:
         return table.encode(table.decode(packed))
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except msgspec.DecodeError, UnicodeDecodeError:
         return packed  # damage must show as a difference
 
 

@@ -82,7 +82,7 @@ def index_of(reads: Reads, stored: RuleList | None) -> RuleIndex:
         return NO_RULES
     try:
         rules = _rules.decode(content_of(reads, stored.rules))
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except msgspec.DecodeError, UnicodeDecodeError:
         raise Refused(Code.INVALID_ARGUMENT, "rules") from None
     if not are_valid(rules, command_version_of(reads)):
         raise Refused(Code.INVALID_ARGUMENT, "rules")

@@ -52,7 +52,7 @@ def set_own_pin(transaction: Transaction, command: SetOwnPin, context: Context) 
     session = own_rights.check(transaction, command.session, "pin", context)
     try:
         facts = _facts.decode(context.generated)
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except msgspec.DecodeError, UnicodeDecodeError:
         raise Refused(Code.INVALID_ARGUMENT, "generated") from None
     key = session.user_id.encode()
     pin = transaction.read(PINS, key)

@@ -75,7 +75,7 @@ def confirm_by_pin(transaction: Transaction, command: ConfirmByPin, context: Con
     session = sessions.session_of(transaction, command.session, context.now_ms)
     try:
         check = _pin_check.decode(context.generated)
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except msgspec.DecodeError, UnicodeDecodeError:
         raise Refused(Code.INVALID_ARGUMENT, "generated") from None
     pin = transaction.read(PINS, session.user_id.encode())
     if check.version != pins.version_of(pin):

@@ -9,13 +9,11 @@ The console imports this module, so it must not import the store or any handler.
 import re
 from collections.abc import Iterator, Mapping
 from enum import Enum, StrEnum, auto
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from cluster.state.core.names import GROUP, LOCATION, SOURCED_GROUPS_BYTES_MAX
 from cluster.state.core.records import COMMAND_VERSION_FIRST, REQUEST_IDS_KEPT_MS_MIN, Record
 from factors import pin as pins
-
-V = TypeVar("V", int, str)
 
 
 def said(text: str) -> str:
@@ -82,7 +80,7 @@ class Declaration(NamedTuple):
 _declared: Final[list[Declaration]] = []
 
 
-def _declare(
+def _declare[V: (int, str)](
     default: V,
     allowed: Range | TextForm,
     group: Group,

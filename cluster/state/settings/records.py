@@ -47,7 +47,7 @@ class PhoneRules(NamedTuple):
     app_question_ms: int
 
     @classmethod
-    def from_settings(cls, settings: Settings) -> "PhoneRules":
+    def from_settings(cls, settings: Settings) -> PhoneRules:
         return cls(
             settings.call_expects,
             settings.ring_ms,
@@ -80,7 +80,7 @@ class OwnRules(NamedTuple):
     code_alone: bool
 
     @classmethod
-    def from_settings(cls, settings: Settings) -> "OwnRules":
+    def from_settings(cls, settings: Settings) -> OwnRules:
         return cls(
             bool(settings.self_enrolment),
             bool(settings.self_devices),
@@ -114,7 +114,7 @@ class Rules(NamedTuple):
     long_locks: bool
 
     @classmethod
-    def from_settings(cls, settings: Settings) -> "Rules":
+    def from_settings(cls, settings: Settings) -> Rules:
         return cls(
             LockoutPolicy(settings.lockout_failures, settings.lockout_window_ms, settings.lockout_duration_ms),
             HotpWindow(settings.hotp_look_ahead, settings.hotp_look_behind),

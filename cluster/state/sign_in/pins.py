@@ -137,7 +137,7 @@ def version_of(pin: Pin | None) -> bytes:
 def _decode_generated(context: Context) -> LetteredGenerated:
     try:
         return _generated.decode(context.generated)
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except msgspec.DecodeError, UnicodeDecodeError:
         raise Refused(Code.INVALID_ARGUMENT, "generated") from None
 
 

@@ -43,7 +43,7 @@ class Streaks(Record, frozen=True):
     by_lockout: tuple[tuple[str, Streak], ...]
 
     @classmethod
-    def from_streaks(cls, epoch: int, streaks: Iterable[tuple[str, Streak]]) -> "Streaks":
+    def from_streaks(cls, epoch: int, streaks: Iterable[tuple[str, Streak]]) -> Streaks:
         """Build the record. A streak's last field is left out while it has its default, as before version 13."""
         by_lockout = []
         for name, streak in streaks:

@@ -41,7 +41,7 @@ def forms_of(envelope: Envelope, command: Command, version: int) -> RequestForms
         blind = _encode(replace(command, passcode=""))
     try:
         return RequestForms(plain + _name_secret(command, envelope.generated), blind, blind)
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except msgspec.DecodeError, UnicodeDecodeError:
         return RequestForms(plain, blind, blind)  # the handler refuses it
 
 

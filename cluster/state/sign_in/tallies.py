@@ -7,7 +7,7 @@ even after a restart.
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from itertools import takewhile
-from typing import Any, Final, NamedTuple, Protocol, TypeAlias
+from typing import Any, Final, NamedTuple, Protocol
 
 from msgspec.structs import asdict
 
@@ -34,7 +34,7 @@ _STEPS: Final = frozenset({"verify", "exempted", "challenge_refused", "challenge
 KINDS: Final = _STEPS | {FINISHED}
 
 
-SignInCounts: TypeAlias = Counter[tuple[Reason, Proof, str]]  # by reason, proof and application
+type SignInCounts = Counter[tuple[Reason, Proof, str]]  # by reason, proof and application
 
 
 class Tally(NamedTuple):

@@ -289,7 +289,7 @@ def _generate(transaction: Transaction, name: str, uses: tuple[str, ...], contex
     """Store the value that the service has generated for a secret, and return its version."""
     try:
         value = _values.decode(context.generated).get(name)
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except msgspec.DecodeError, UnicodeDecodeError:
         value = None
     if not value:
         raise Refused(Code.STALE, "secret")

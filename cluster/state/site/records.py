@@ -315,7 +315,7 @@ class Machine(Record, frozen=True):
     enrolled_ms: int
     is_restored: bool = False  # it has not enrolled since the cluster was restored
 
-    def with_new_services(self, before: int, after: int) -> "Machine":
+    def with_new_services(self, before: int, after: int) -> Machine:
         """When the command version rises, a machine that may run all services may also run the new ones."""
         return replace(self, services=services_at(after)) if self.services == services_at(before) else self
 

@@ -140,7 +140,7 @@ def _decode_needs(needs: bytes, context: Context) -> Wanted:
         wanted = _wanted.decode(needs)
         if context.command_version < features.GUARDED_SITE:
             older_needs.check(needs)
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except msgspec.DecodeError, UnicodeDecodeError:
         raise Refused(Code.INVALID_ARGUMENT, "needs") from None
     return wanted
 
@@ -153,7 +153,7 @@ def _facts_in(context: Context) -> FileFacts | None:
     kind = FactsWithOwners if context.command_version >= features.OWNED_USERS else kind
     try:
         return msgspec.msgpack.decode(context.generated, type=kind)
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except msgspec.DecodeError, UnicodeDecodeError:
         raise Refused(Code.INVALID_ARGUMENT, "generated") from None
 
 

@@ -72,7 +72,7 @@ def verify_passkey(transaction: Transaction, command: VerifyPasskey, context: Co
         raise Refused(Code.INVALID_ARGUMENT, "passkey")
     try:
         facts = _facts.decode(context.generated)
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except msgspec.DecodeError, UnicodeDecodeError:
         raise Refused(Code.INVALID_ARGUMENT, "generated") from None
     token = transaction.read(TOKENS, command.token_id.encode())
     user_id = command.user_id or ("" if token is None else token.user_id)

@@ -59,8 +59,8 @@ class Progress(NamedTuple):
     claimed: int
     closed: int
 
-    def merge(self, other: "Progress") -> "Progress":
-        return Progress(*map(max, self, other))
+    def merge(self, other: Progress) -> Progress:
+        return Progress(*map(max, self, other, strict=True))
 
 
 # Secrets

@@ -6,7 +6,7 @@ No sign-in reads them. A secret is never both kept here and given out anew, so a
 from collections.abc import Iterable
 from hashlib import sha256
 from itertools import islice, takewhile
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from msgspec.structs import replace
 
@@ -38,8 +38,6 @@ from cluster.state.users.records import (
     account_term,
 )
 
-R = TypeVar("R")
-
 HOUR_MS: Final = 3600 * 1000
 DAY_MS: Final = 24 * HOUR_MS
 TIME_BYTES: Final = 8
@@ -66,7 +64,7 @@ def find_by_name(reads: Reads, user_id: str, now_ms: int) -> list[bytes]:
     return [key for key in reads.find(DELETED_USERS, user_id.encode()) if now_ms < deleted_ms(key) + kept_ms(reads)]
 
 
-def record_of(deleted: DeletedUser, table: Table[R]) -> R | None:
+def record_of[R](deleted: DeletedUser, table: Table[R]) -> R | None:
     packed = dict(deleted.records).get(table.name)
     return None if packed is None else table.decode(packed)
 

@@ -214,7 +214,7 @@ def _initial(transaction: Transaction, details: UserDetails, key: bytes, context
         return ""
     try:
         initial = _initial_pin.decode(context.generated)
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except msgspec.DecodeError, UnicodeDecodeError:
         # The user did not need a PIN yet when the service checked.
         raise Refused(Code.STALE, "pin") from None
     pins.write_initial(transaction, key, initial.hash, context)

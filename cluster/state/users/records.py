@@ -114,7 +114,7 @@ class UserDetails(Record, frozen=True):
         is_waiting = self.phones_changed_ms and now_ms < until_ms and self.phones != self.phones_before
         return until_ms if is_waiting else 0
 
-    def with_barred(self, numbers: Iterable[str]) -> "UserDetails":
+    def with_barred(self, numbers: Iterable[str]) -> UserDetails:
         """Return these details with further barred numbers, which have no extensions."""
         barred = tuple(dict.fromkeys((*self.barred, *numbers)))
         return replace(self, barred=barred[-BARRED_MAX:])

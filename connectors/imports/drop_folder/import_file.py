@@ -74,7 +74,7 @@ async def import_file(client: Client, configuration: Configuration, path: Path, 
         report.lines.insert(0, f"nothing was imported: {reword_for_configuration(str(refused))}")
     except NotAllowed:
         report.lines.insert(0, "nothing was imported: for tokens, the connector's certificate needs the role operator")
-    except (WatchwordError, OSError):
+    except WatchwordError, OSError:
         raise
     except Exception as error:  # noqa: BLE001 - a bug that one file triggers must not stop the others
         report.lines.insert(0, f"stopped by a bug ({type(error).__name__}); earlier rows may have been imported")

@@ -128,7 +128,7 @@ class Workbook:
             )
 
     @cached_property
-    def _values(self) -> "Opened":
+    def _values(self) -> Opened:
         return self._open_workbook(data_only=True)
 
     @cached_property
@@ -143,7 +143,7 @@ class Workbook:
                 if sheet.get(LINK_ID)
             }
 
-    def _open_workbook(self, *, data_only: bool) -> "Opened":
+    def _open_workbook(self, *, data_only: bool) -> Opened:
         from openpyxl import load_workbook  # noqa: PLC0415 - slow to load
 
         warnings.filterwarnings("ignore", module="openpyxl")  # about formats that don't matter here
@@ -225,7 +225,7 @@ class Workbook:
                 yield number, cells
         self._file.check_unchanged()
 
-    def _cells(self, opened: "Opened", name: str, skipped: int) -> Iterator[tuple[Any, ...]]:
+    def _cells(self, opened: Opened, name: str, skipped: int) -> Iterator[tuple[Any, ...]]:
         sheet = opened[name]
         sheet.reset_dimensions()  # some programs write wrong ones
         return sheet.iter_rows(min_row=skipped + 1, max_row=self._last_row(name))

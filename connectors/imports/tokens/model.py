@@ -159,6 +159,6 @@ def settings_of(token: FoundToken) -> dict[str, str]:
 
 
 @lru_cache
-def algorithm_of(text: str) -> "Algorithm.ValueType | None":
+def algorithm_of(text: str) -> Algorithm.ValueType | None:
     """Return the hash function that a text such as SHA-256 or HmacSHA256 names, or None."""
     return ALGORITHMS.get(re.sub(r"[^a-z0-9]", "", text.lower()).removeprefix("hmac"))

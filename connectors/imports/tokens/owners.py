@@ -10,7 +10,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from operator import attrgetter
-from typing import Final, Protocol, TypeVar
+from typing import Final, Protocol
 
 from connectors.imports.batching import CHANGED_MAX, with_retries
 from connectors.imports.errors import Problem
@@ -25,9 +25,6 @@ from watchword.v1.administration_pb2 import GetUserResponse, User
 from watchword.v1.codes_pb2 import PinHash
 from watchword.v1.people_pb2 import METHOD_TEXT_MESSAGE, PersonChange
 from watchword.v1.settings_pb2 import OATH_PIN_REQUIRED, Settings
-
-T = TypeVar("T")
-Item = TypeVar("Item")
 
 NO_SUCH_USER: Final = "its user does not exist; add the user or use --create-users"
 ADDED_DISABLED: Final = "these users were deleted, so they are added as disabled; enable those who may sign in again"
@@ -200,7 +197,7 @@ def _hash_pin(pin: str) -> PinHash:
     return PinHash(salt=salt, hash=pins.hash_pin(pin, salt), **pins.COST._asdict())
 
 
-async def _call_for_each(
+async def _call_for_each[Item, T](
     cluster: Status, items: Sequence[Item], call: Callable[[Item], Awaitable[T]]
 ) -> AsyncIterator[tuple[Item, T | WatchwordError]]:
     """Make one call for each item, in batches, and yield its result or the error that concerns only this item."""

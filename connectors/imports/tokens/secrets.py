@@ -42,7 +42,7 @@ def _base64(text: str) -> bytes | None:
         return None  # base32 with a mistake, such as 0 for O, would be another secret
     try:
         return b64decode(text.replace(" ", ""), validate=True)
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         return None
 
 

@@ -40,7 +40,7 @@ class Checkpoint:
         path = file.with_name(file.name + SUFFIX)
         try:
             stored = msgspec.json.decode(path.read_bytes(), type=_StoredCheckpoint)
-        except (FileNotFoundError, msgspec.DecodeError):
+        except FileNotFoundError, msgspec.DecodeError:
             stored = None
         if stored is None or stored.of != of:
             return cls(path, of, secrets.token_hex(RUN_BYTES))

@@ -1,7 +1,5 @@
 """One node for all tests of a module. Each test has its own lease."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """Approvals of departures, and the state that the connector stores between runs."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 from msgspec import structs

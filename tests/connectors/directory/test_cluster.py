@@ -1,7 +1,5 @@
 """Changes of the cluster: with pauses, retries, and refusals as problems."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import pytest

@@ -1,7 +1,5 @@
 """The connector's process, killed and paused during a run, and the commands of docs/directory.md."""
 
-from __future__ import annotations
-
 import asyncio
 import shlex
 import signal

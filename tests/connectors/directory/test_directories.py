@@ -1,7 +1,5 @@
 """Real directories with a real node: new, changed and departed people, and approvals."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import re

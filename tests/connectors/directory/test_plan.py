@@ -1,7 +1,5 @@
 """Plans, applied to a model of the cluster: the result is the same, even after interruptions."""
 
-from __future__ import annotations
-
 from dataclasses import fields, replace
 
 from hypothesis import given

@@ -1,7 +1,5 @@
 """A directory whose entries have no readable id is refused."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """When the connector makes its runs: at the start, when they are due, after errors, and beside another connector."""
 
-from __future__ import annotations
-
 import pytest
 import structlog
 

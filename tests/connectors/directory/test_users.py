@@ -1,7 +1,5 @@
 """The conversion of a directory's entries to people: several values, missing values, and invalid ones."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """Token files, and a fake cluster to import them into."""
 
-from __future__ import annotations
-
 import io
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """A fake cluster to import users into."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from watchword.errors import FailedPrecondition, Unavailable, WatchwordError

@@ -1,7 +1,5 @@
 """Reads a table's rows as tuples."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from connectors.imports.tables.rows import Row

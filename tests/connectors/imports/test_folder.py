@@ -1,7 +1,5 @@
 """The drop folder: complete files are found, and each file is always in exactly one place."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import os

@@ -1,7 +1,5 @@
 """Token files in the drop folder that need a key or users from the connector's configuration."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any, cast
 

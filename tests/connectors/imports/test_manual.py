@@ -1,7 +1,5 @@
 """The manual's files and commands for imports with a real cluster, and a drop folder with three connectors."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -1,7 +1,5 @@
 """Phone numbers in lists of people: whole ones, and those with parts in other columns."""
 
-from __future__ import annotations
-
 import pytest
 
 from connectors.imports.errors import Problem

@@ -1,7 +1,5 @@
 """Tables as people, Windows and spreadsheets save them are read alike, or refused with the cause."""
 
-from __future__ import annotations
-
 import csv
 import io
 from pathlib import Path

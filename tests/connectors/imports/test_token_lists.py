@@ -1,7 +1,5 @@
 """Lists of tokens as makers and other servers write them, and as people and spreadsheets save them again."""
 
-from __future__ import annotations
-
 import io
 from base64 import b32encode, b64encode
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Key containers, malicious files, and the import of tokens. `test_token_lists` has the other formats."""
 
-from __future__ import annotations
-
 import io
 import re
 from base64 import b64encode

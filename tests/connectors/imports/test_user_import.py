@@ -1,7 +1,5 @@
 """Imports of people: all or nothing, in batches, also interrupted and continued. The cluster is simulated."""
 
-from __future__ import annotations
-
 import asyncio
 import tracemalloc
 from pathlib import Path

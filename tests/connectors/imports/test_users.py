@@ -1,7 +1,5 @@
 """People in CSV: valid and invalid rows, and export."""
 
-from __future__ import annotations
-
 import csv
 import io
 import re

@@ -1,7 +1,5 @@
 """Excel files: what a person sees in the cells is what is read."""
 
-from __future__ import annotations
-
 import zipfile
 from collections.abc import Callable, Sequence
 from datetime import date

@@ -1,7 +1,5 @@
 """Messages: valid addresses, and identical copies."""
 
-from __future__ import annotations
-
 import email.policy
 from email import message_from_bytes
 from email.headerregistry import Address

@@ -1,7 +1,5 @@
 """Logins with access tokens, as Microsoft 365 and Google want them, with stand-ins for their servers."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

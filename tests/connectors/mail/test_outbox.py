@@ -1,7 +1,5 @@
 """The outbox, also while the cluster or the mail server is unavailable. Without network and clock."""
 
-from __future__ import annotations
-
 import asyncio
 from email.headerregistry import Address
 from email.message import EmailMessage

@@ -1,7 +1,5 @@
 """Which refusals concern one mail for good, and which are the server's trouble."""
 
-from __future__ import annotations
-
 import pytest
 
 from connectors.mail.refusals import interpret_refusal, login_advice, without_private

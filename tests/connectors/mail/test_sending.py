@@ -1,7 +1,5 @@
 """Mail from a real cluster through a real Postfix to mailboxes, also when a connector dies."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import signal

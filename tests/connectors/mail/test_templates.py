@@ -1,7 +1,5 @@
 """Mail templates: the choice of the language, the operator's own templates, and values that are escaped."""
 
-from __future__ import annotations
-
 import itertools
 from datetime import UTC, datetime
 from pathlib import Path

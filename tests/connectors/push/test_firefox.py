@@ -1,7 +1,5 @@
 """A real browser is woken by the connector's message: Firefox, with a push service of the test's own."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import contextlib

@@ -1,7 +1,5 @@
 """Push messages: they say nothing, go only where they should, and addresses that are gone are reported."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncIterator, Collection

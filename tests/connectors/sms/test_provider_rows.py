@@ -1,7 +1,5 @@
 """The providers' rows in docs/phones.md work as printed: with a real Kannel, and with simulations of the others."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import json

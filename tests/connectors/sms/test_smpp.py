@@ -1,7 +1,5 @@
 """The SMPP client meets the habits and faults of real message centers."""
 
-from __future__ import annotations
-
 import asyncio
 import ssl
 import time

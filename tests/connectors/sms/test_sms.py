@@ -1,7 +1,5 @@
 """The text connector: its configuration, wording, HTTP providers, and a real message centre."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

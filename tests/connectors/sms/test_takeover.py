@@ -1,7 +1,5 @@
 """Real connectors at a real node: only the active one binds, and operators are told the truth about texts."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

@@ -1,7 +1,5 @@
 """Sign-ins reach a real rsyslog over TLS, also those that happen while it is away."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

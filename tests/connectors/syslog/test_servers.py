@@ -1,7 +1,5 @@
 """The manual's rsyslog example with both framings, and servers that take no events."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 import socket

@@ -1,7 +1,5 @@
 """The syslog connector's messages and options: no text passes for another message."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Kamailio as a PBX on loopback: it wants a password, and passes calls on to telephones."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from asyncio.subprocess import DEVNULL, PIPE, Process

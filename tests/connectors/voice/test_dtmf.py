@@ -1,10 +1,10 @@
 """Keys as tones in the audio: every real key is heard once, and speech is never a key."""
 
-import audioop
 import math
 import random
 import struct
 
+import audioop
 import pytest
 
 from connectors.languages import list_built_in_files

@@ -1,7 +1,5 @@
 """Calls through a real SIP server: registration, passwords, TCP, TLS, encrypted sound."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from dataclasses import dataclass

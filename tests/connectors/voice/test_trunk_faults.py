@@ -1,12 +1,12 @@
 """Real calls over trunks that behave as real ones do: they translate refusals, send tones, sit behind NAT, or die."""
 
 import asyncio
-import audioop
 import socket
 from collections.abc import AsyncIterator
 from dataclasses import replace
 from pathlib import Path
 
+import audioop
 import pytest
 import pytest_asyncio
 from structlog.testing import capture_logs

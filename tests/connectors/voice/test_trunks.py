@@ -1,7 +1,5 @@
 """Which trunk calls, with which number; and what a wrong configuration is told."""
 
-from __future__ import annotations
-
 import shutil
 import tomllib
 from pathlib import Path

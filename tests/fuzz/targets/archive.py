@@ -38,7 +38,7 @@ def completed(entries: bytes) -> tuple[int, bytes]:
         for item in unpacker:
             sha256.update(msgpack.packb(item))
             count += 1
-    except (ValueError, TypeError, msgpack.UnpackException):
+    except ValueError, TypeError, msgpack.UnpackException:
         pass
     closing = {"count": count, "running": bytes(32), "digest": sha256.digest()}
     start = msgpack.packb((FIRST, FIRST + count - 1, 99))

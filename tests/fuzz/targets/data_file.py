@@ -57,7 +57,7 @@ def completed(records: bytes) -> bytes:
             sha256.update(msgpack.packb(item))
             if isinstance(item, tuple) and item and isinstance(item[0], str):
                 counts[item[0]] += 1
-    except (ValueError, TypeError, msgpack.UnpackException):
+    except ValueError, TypeError, msgpack.UnpackException:
         pass
     return _POSITION + records + msgpack.packb({"digest": sha256.digest(), "counts": dict(counts)})
 

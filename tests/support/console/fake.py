@@ -1,7 +1,5 @@
 """A substitute for the cluster behind the console, with people who can't sign in for different reasons."""
 
-from __future__ import annotations
-
 import json
 import secrets
 from collections.abc import Sequence

@@ -98,7 +98,7 @@ class MemoryFile:
 
     __slots__ = ("_files", "_inode", "_path", "_process_number")
 
-    def __init__(self, files: "MemoryFiles", path: str, inode: _Inode) -> None:
+    def __init__(self, files: MemoryFiles, path: str, inode: _Inode) -> None:
         self._files, self._path, self._inode, self._process_number = files, path, inode, files.process_number
 
     def append(self, data: bytes) -> None:

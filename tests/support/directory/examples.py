@@ -1,7 +1,5 @@
 """An example organization in Samba and in OpenLDAP, and the connector's configuration for each."""
 
-from __future__ import annotations
-
 import json
 import re
 import time

@@ -1,7 +1,5 @@
 """A real OpenLDAP server with StartTLS."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A real Active Directory domain, run by Samba on a loopback address of its own."""
 
-from __future__ import annotations
-
 import fcntl
 import hashlib
 import os

@@ -1,7 +1,5 @@
 """Common parts of the tests' directory servers: a free address, a certificate, and changes by ldapmodify."""
 
-from __future__ import annotations
-
 import os
 import random
 import socket

@@ -1,7 +1,5 @@
 """A Watchword node with a directory connector, and its configuration."""
 
-from __future__ import annotations
-
 import shlex
 import subprocess
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """A wrong clock for one process, by libfaketime."""
 
-from __future__ import annotations
-
 import os
 import socket
 import subprocess

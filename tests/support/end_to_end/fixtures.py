@@ -1,7 +1,5 @@
 """Clusters that end with the test."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A development cluster of real processes for a test. Every wait has a timeout."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

@@ -4,8 +4,6 @@ Uses the kernel's netlink protocol (`linux/netfilter/nfnetlink_queue.h`) directl
 `ready` when it has begun, and runs until it is killed.
 """
 
-from __future__ import annotations
-
 import heapq
 import random
 import select

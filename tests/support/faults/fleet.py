@@ -4,8 +4,6 @@ DIR/client.toml ca.pem developer.pem developer.key root.key kek.key
 DIR/disk-N/node/   a node's directory: watchword.toml, certificate, data file, journal, log
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -3,8 +3,6 @@
 All names contain this process's id. So parallel runs don't collide, and a later run can remove what a killed one left.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import signal

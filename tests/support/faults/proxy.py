@@ -1,7 +1,5 @@
 """HAProxy on its own host, with the configuration of docs/haproxy.cfg. One front end knows only its address."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import subprocess

@@ -36,14 +36,14 @@ class Wiki:
     cookies: CookieJar | None = None  # without it, none are kept
 
     @classmethod
-    def of(cls, folder: Path, cluster: Any, ldap: str, password: str, **options: Any) -> "Wiki":
+    def of(cls, folder: Path, cluster: Any, ldap: str, password: str, **options: Any) -> Wiki:
         flow.oidc_files(folder)
         written(folder / "reader", password)
         tables = f'posts_per_second = 1000\n[oidc]\nsigning_keys = ["file:oidc.pem"]\n{CLIENTS}{UNSTATED}'
         tables += f'[oidc.ldap]\npassword = "file:reader"\ntimeout_s = 30\n{ldap}'
         return cls(web(folder, tables, cluster, **options).client.app)
 
-    def at(self, address: str) -> "Wiki":
+    def at(self, address: str) -> Wiki:
         return Wiki(self.app, address)
 
     async def _request(self, method: str, path: str, **more: Any) -> httpx.Response:

@@ -4,7 +4,6 @@ import io
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
-from typing import TypeVar
 
 from openpyxl import Workbook
 
@@ -20,11 +19,10 @@ from connectors.imports.users.mapping import UserMapping, UserTable, map_users
 from connectors.imports.users.rows import UserRow, UserRows
 from watchword.v1.people_pb2 import PersonChange
 
-T = TypeVar("T")
 PLAIN = UserMapping()
 
 
-def accepting(read: Callable[[Answers], T]) -> T:
+def accepting[T](read: Callable[[Answers], T]) -> T:
     """Read as an operator does who accepts every proposal."""
     answers: dict[Proposal, bool] = {}
     while True:

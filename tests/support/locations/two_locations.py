@@ -6,8 +6,6 @@ node-1 and node-2 are in the east, and node-3 is in the west. The test itself re
 while the link is cut. Programs that must feel the link run on a host: see `run` and `start_radius`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import socket

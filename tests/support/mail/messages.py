@@ -1,7 +1,5 @@
 """Reads delivered emails."""
 
-from __future__ import annotations
-
 import re
 from email.message import EmailMessage
 

@@ -1,7 +1,5 @@
 """The email connector's outbox, between a fake cluster and a fake mail server."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from email.headerregistry import Address

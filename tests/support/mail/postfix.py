@@ -1,7 +1,5 @@
 """A real Postfix in a directory of its own. It delivers to Maildirs there."""
 
-from __future__ import annotations
-
 import email
 import email.policy
 import os

@@ -1,7 +1,5 @@
 """Stand-ins on this machine for the mail and token servers of Microsoft 365 and Google, both with TLS."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import ssl
@@ -44,7 +42,7 @@ class _Listening:
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:
             await self.talk(reader, writer)
-        except (asyncio.IncompleteReadError, ConnectionError):
+        except asyncio.IncompleteReadError, ConnectionError:
             pass
         finally:
             writer.close()

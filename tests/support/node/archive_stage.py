@@ -1,13 +1,10 @@
 """A stage for tests of archive and backups: a directory in memory, nodes that share it, and their common log."""
 
-from __future__ import annotations
-
 import copy
 import io
 import random
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
-from typing import TypeVar
 
 from cluster.node.backup.archiver import Archiver
 from cluster.node.backup.backup_directory import BackupDirectory
@@ -33,8 +30,6 @@ from datastore.segment import JournalEntry
 from tests.support.datastore.memory_files import MemoryFiles
 from tests.support.state.fixtures import CLUSTER_ID, OPERATOR, START_MS, new_state
 
-T = TypeVar("T")
-
 PATH = "/backups"
 IDENTITY = Identity(CLUSTER_ID, 1, "1c" * 16)
 INTERVAL_S = 2.0
@@ -50,7 +45,9 @@ class Worker:
     hangs: bool = False
     waiting: list[Callable[[], None]] = field(default_factory=list)
 
-    def __call__(self, work: Callable[[], T], then: Callable[[T], None], failed: Callable[[Exception], None]) -> None:
+    def __call__[T](
+        self, work: Callable[[], T], then: Callable[[T], None], failed: Callable[[Exception], None]
+    ) -> None:
         def run() -> None:
             try:
                 result = work()

@@ -1,7 +1,5 @@
 """Creates, opens, changes and damages the data directories of nodes."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A metrics page with every metric of a node."""
 
-from __future__ import annotations
-
 from unittest.mock import MagicMock
 
 from cluster.node.backup.automatic_backups import BackupStatus

@@ -1,7 +1,5 @@
 """The member of a restored cluster."""
 
-from __future__ import annotations
-
 from cluster.state.members.records import Member
 
 MEMBER = Member("node-1", "127.0.0.1:1", "127.0.0.1:2")

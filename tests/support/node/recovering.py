@@ -1,7 +1,5 @@
 """Recovers a state from backups or from a stopped node."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from cluster.node.restore.source import recover_source

@@ -25,7 +25,7 @@ async def until_shown(host: str, port: int, context: ssl.SSLContext, chain_pem: 
 async def _shown(host: str, port: int, context: ssl.SSLContext) -> x509.Certificate | None:
     try:
         _, writer = await asyncio.open_connection(host, port, ssl=context)
-    except (ConnectionError, ssl.SSLEOFError):
+    except ConnectionError, ssl.SSLEOFError:
         return None
     certificate = writer.get_extra_info("ssl_object").getpeercert(binary_form=True)
     writer.transport.abort()

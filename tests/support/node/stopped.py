@@ -1,7 +1,5 @@
 """The directory of a stopped node: a data file, and a journal with later entries that add users."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Audit trails for tests: an owner, sample events, a writer, and the lines in the files."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

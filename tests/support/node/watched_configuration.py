@@ -1,7 +1,5 @@
 """A node's configuration file, and the watch that reloads it."""
 
-from __future__ import annotations
-
 from collections.abc import MutableMapping, Sequence
 from pathlib import Path
 from typing import Any

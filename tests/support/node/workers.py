@@ -1,7 +1,5 @@
 """A substitute for a worker thread, which does its work immediately."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

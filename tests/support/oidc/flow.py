@@ -1,7 +1,5 @@
 """An application that signs people in by the code flow, and the browser between it and our pages."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import re

@@ -1,7 +1,5 @@
 """Pushed authorization requests of an application that has checked the password."""
 
-from __future__ import annotations
-
 import base64
 import json
 from typing import Any

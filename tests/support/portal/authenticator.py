@@ -1,7 +1,5 @@
 """An authenticator app that scans the QR code in a real browser."""
 
-from __future__ import annotations
-
 import time
 
 import pyotp

@@ -1,7 +1,5 @@
 """A substitute for the cluster behind the portal. Real nodes are in test_browser.py."""
 
-from __future__ import annotations
-
 import json
 import secrets
 from collections.abc import Sequence

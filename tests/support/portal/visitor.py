@@ -1,7 +1,5 @@
 """A browser without scripts, and readers for its pages."""
 
-from __future__ import annotations
-
 import asyncio
 import html
 import re

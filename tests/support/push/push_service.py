@@ -1,7 +1,5 @@
 """A push service on this machine: takes messages as RFC 8030 says, and hands them to Firefox by Mozilla's protocol."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import contextlib

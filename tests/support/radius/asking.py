@@ -1,7 +1,5 @@
 """A RADIUS client for tests. It sends packets of any form from one port, once or repeatedly."""
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 import socket

@@ -1,7 +1,5 @@
 """A real FreeRADIUS: a proxy in front of Watchword's servers, and upstream servers for passwords and accounting."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from collections.abc import Sequence

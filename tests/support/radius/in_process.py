@@ -1,7 +1,5 @@
 """Runs the RADIUS server in the test's process, with a substitute for the cluster."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 from collections.abc import AsyncIterator, Sequence

@@ -1,7 +1,5 @@
 """The manual's commands and configuration examples for RADIUS."""
 
-from __future__ import annotations
-
 import re
 import textwrap
 from pathlib import Path

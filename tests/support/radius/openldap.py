@@ -1,7 +1,5 @@
 """A real OpenLDAP with a certificate and a few people."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Runs `watchword radius` with a development cluster."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

@@ -15,7 +15,7 @@ class Connector:
     lease: HeldLease
 
     @classmethod
-    async def of(cls, org: Organization, name: str = "directory") -> "Connector":
+    async def of(cls, org: Organization, name: str = "directory") -> Connector:
         return cls(org, HeldLease(name=name, epoch=(await org.role("connector").acquire_lease(name, 3600)).epoch))
 
     async def put(self, name: str, directory_id: str, former: str = "", **details: Any) -> str:

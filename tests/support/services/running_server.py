@@ -47,7 +47,7 @@ DETAILS = (BadRequest, ErrorInfo, PreconditionFailure, ResourceInfo, RetryInfo)
 class NoEvents:
     """An empty audit trail."""
 
-    async def read(self, _wanted: Wanted, *, limit: int, follow: bool) -> AsyncGenerator[EventBatch, None]:
+    async def read(self, _wanted: Wanted, *, limit: int, follow: bool) -> AsyncGenerator[EventBatch]:
         yield EventBatch()
 
     async def names(self, _pseudonyms: frozenset[str]) -> dict[str, str]:

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Awaitable
 from dataclasses import dataclass, field, replace
 from itertools import cycle
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from cryptography.hazmat.primitives.asymmetric import ec
 
@@ -17,8 +17,6 @@ from watchword.v1.challenges_pb2 import OUTCOME_HUNG_UP, OUTCOME_PRESSED
 from watchword.v1.errands_pb2 import NEXT_AGAIN, Errand
 
 ADDRESS = "198.51.100.7"
-
-T = TypeVar("T")
 
 
 class Admitted(NamedTuple):
@@ -113,7 +111,7 @@ class Attempt:
             digits = (number or named_digit) + (self.pin() if call.pin else "") if is_right else ""
             following = await org.role("caller").report(self.company.leases["voice"], errand, outcome, digits=digits)
 
-    async def while_held(self, request: Awaitable[T]) -> T:
+    async def while_held[T](self, request: Awaitable[T]) -> T:
         """Answer the phone if it rings before the request is answered."""
         waiting = asyncio.ensure_future(request)
         while not (await asyncio.wait([waiting], timeout=0.005))[0]:

@@ -8,7 +8,7 @@ from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass, field
 from itertools import count
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import httpx
 import tomli_w
@@ -39,8 +39,6 @@ SYNCED = "synced passkey"  # in place of a method
 APP_URL = "https://app.mfa.example.org"
 # Nobody has a PIN; the setting `oath_pin` requires one; or the user's `pin_mode` asks for it with the phone's methods.
 NO_PIN, PIN_REQUIRED, PIN_MODE = PINS = ("no-pin", "pin-required", "pin-mode")
-
-T = TypeVar("T")
 
 
 @dataclass(eq=False)
@@ -115,7 +113,7 @@ class Company:
     async def _to_the_present(self) -> Sequence[Servers]:
         return [self.servers]
 
-    async def send(self, service: str, request: Callable[[int], Awaitable[T]], *, may_repeat: bool) -> T:
+    async def send[T](self, service: str, request: Callable[[int], Awaitable[T]], *, may_repeat: bool) -> T:
         """Make a request to the port of each machine on the route, and return the last answer."""
         machines = await self.route()
         return [await request(await each.port(service)) for each in machines[0 if may_repeat else -1 :]][-1]

@@ -1,7 +1,5 @@
 """A provider's HTTP interface on the loopback address. It keeps the requests."""
 
-from __future__ import annotations
-
 import json
 import threading
 from collections.abc import Iterator

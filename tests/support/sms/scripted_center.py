@@ -1,7 +1,5 @@
 """A message center whose behavior a test can script. It builds its PDUs by hand, without the product's codec."""
 
-from __future__ import annotations
-
 import asyncio
 import ssl
 import struct

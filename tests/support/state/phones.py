@@ -1,7 +1,5 @@
 """A telephone network in short: connectors with their leases, and the services' part of each command."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 import msgspec

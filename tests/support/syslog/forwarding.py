@@ -1,7 +1,5 @@
 """The syslog connector's connection to a server, with a node that has a fixed list of events."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncGenerator
@@ -25,7 +23,7 @@ class Node:
     def __init__(self, count: int) -> None:
         self._events = [AuditEvent(at_ms=START.at_ms, index=1 + each, kind="verify") for each in range(count)]
 
-    async def read_events(self, request: ReadEventsRequest) -> AsyncGenerator[ReadEventsResponse, None]:
+    async def read_events(self, request: ReadEventsRequest) -> AsyncGenerator[ReadEventsResponse]:
         yield ReadEventsResponse(events=self._events[-request.limit :])
         if request.follow:
             await asyncio.Event().wait()

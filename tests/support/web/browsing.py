@@ -1,7 +1,5 @@
 """Three nodes, two web programs behind HAProxy, a stand-in for Microsoft Entra ID, and a browser."""
 
-from __future__ import annotations
-
 import asyncio
 import html
 import json
@@ -14,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import uvicorn
 from playwright.sync_api import Browser, BrowserContext, Locator, Page, expect
@@ -47,10 +45,9 @@ FEDERATION = "/common/federation/externalauthprovider"
 APPLICATION = "mail.application.localhost"
 HOST = "login.entra.localhost"  # another site than 127.0.0.1, and loopback in Chromium without any setting
 TRIES = 5
-T = TypeVar("T")
 
 
-def run(work: Coroutine[Any, Any, T]) -> T:
+def run[T](work: Coroutine[Any, Any, T]) -> T:
     """Playwright has an event loop in this thread already."""
     with ThreadPoolExecutor(1) as threads:
         return threads.submit(asyncio.run, work).result()

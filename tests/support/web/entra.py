@@ -1,7 +1,5 @@
 """A stand-in for Microsoft Entra ID: its signed hints, and the forms that it posts."""
 
-from __future__ import annotations
-
 import base64
 import json
 import secrets

@@ -1,7 +1,5 @@
 """The service for Microsoft Entra ID in this process."""
 
-from __future__ import annotations
-
 import time
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta

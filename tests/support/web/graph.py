@@ -1,7 +1,5 @@
 """A stand-in for Microsoft Graph: accounts, this second factor, and who is registered for it."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass, field
 from typing import Any

@@ -1,7 +1,5 @@
 """Runs the pages of `watchword web` in the test's process, with a substitute for the cluster."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 import secrets

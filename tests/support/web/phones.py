@@ -1,7 +1,5 @@
 """Sign-ins at a page that waits for the user's phone."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from html import unescape

@@ -38,7 +38,7 @@ class Exports:
         try:
             payload = _fields(b64decode(data, validate=True))
             found = [dict(_fields(value)) for number, value in payload if number == _TOKEN and isinstance(value, bytes)]
-        except (DecodeError, binascii.Error):
+        except DecodeError, binascii.Error:
             found = []
         if not found:
             raise ValueError(worded("this export of Google Authenticator is damaged; scan its QR code again"))
@@ -49,7 +49,7 @@ class Exports:
         for token_fields in found:
             try:
                 yield _read_exported_token(line, token_fields, user_in)
-            except (KeyError, UnicodeDecodeError):
+            except KeyError, UnicodeDecodeError:
                 yield Problem(line, worded("its codes are of an unsupported kind"))
 
     def report_missing_codes(self) -> Iterator[Problem]:

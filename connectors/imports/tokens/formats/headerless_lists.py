@@ -140,7 +140,7 @@ def _guess_column_order(rows: Sequence[list[str]]) -> Sequence[str]:
     orders = [
         order
         for order in permutations(_IN_ANY_ORDER, len(columns))
-        if {"serial", "secret"} <= {*order} and all(map(set.__contains__, fitting, order))
+        if {"serial", "secret"} <= {*order} and all(map(set.__contains__, fitting, order, strict=True))
     ]
     if len(orders) != 1:
         return ()

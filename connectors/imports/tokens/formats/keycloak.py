@@ -70,7 +70,7 @@ def recognizes(file: SourceFile) -> bool:
 def read(file: SourceFile, _mapping: TokenMapping, /) -> TokenFile:
     try:
         realm = msgspec.json.decode(file.contents(FILE_BYTES_MAX), type=_Realm)
-    except (msgspec.MsgspecError, ValueError, RecursionError):
+    except msgspec.MsgspecError, ValueError, RecursionError:
         raise FileRefused(
             worded("%(name)s is not a complete export of one Keycloak realm", name=file.name), advice=_EXPORT
         ) from None
@@ -99,7 +99,7 @@ def _token(line: int, user: str, credential: _Credential) -> FoundToken | Proble
     try:
         value = msgspec.json.decode(credential.secret_data, type=_Secret).value
         settings = msgspec.json.decode(credential.credential_data, type=_Settings)
-    except (msgspec.MsgspecError, ValueError, RecursionError):
+    except msgspec.MsgspecError, ValueError, RecursionError:
         return Problem(line, worded("its secretData or credentialData can't be read; export the realm again"))
     secret = {None: value.encode(), "BASE32": base32(value)}.get(settings.secret_encoding)
     kind = TYPES.get(settings.sub_type)

@@ -45,7 +45,7 @@ def read(file: SourceFile, mapping: TokenMapping, /) -> TokenFile:
             return replace(found, left_behind=[LeftBehind(1, why)])
         token = _token(values, file.name.removesuffix(".db"))
         is_off = values["desactivated"] != "0" or values["locked"] != "0"
-    except (KeyError, ValueError, ArithmeticError):
+    except KeyError, ValueError, ArithmeticError:
         raise FileRefused(
             worded("%(name)s is truncated or damaged", name=file.name), advice=worded("copy it again")
         ) from None

@@ -29,7 +29,7 @@ def read(file: SourceFile, _mapping: TokenMapping, /) -> TokenFile:
     user = file.path.absolute().parent.name if file.name == NAME else file.name.removesuffix(NAME)
     try:
         token = _token(base32(first) if text.endswith("\n") else None, user, options)
-    except (ValueError, LookupError):
+    except ValueError, LookupError:
         raise FileRefused(
             worded("%(name)s is truncated or damaged", name=file.name), advice=worded("copy it again")
         ) from None

@@ -94,7 +94,7 @@ def read(file: SourceFile, mapping: TokenMapping, /) -> TokenFile:
             else msgspec.json.decode(_decrypt_export(file.name, data, mapping.key))
         )
         entries = msgspec.convert(plain, list[_Entry])
-    except (msgspec.MsgspecError, yaml.YAMLError, ValueError, RecursionError):  # their messages may quote a secret
+    except msgspec.MsgspecError, yaml.YAMLError, ValueError, RecursionError:  # their messages may quote a secret
         raise FileRefused(
             worded("%(name)s is not a complete export of privacyIDEA", name=file.name), advice=AGAIN
         ) from None
@@ -109,7 +109,7 @@ def _decrypt_export(name: str, data: bytes, key: bytes | None) -> bytes:
         )
     try:
         return Fernet(urlsafe_b64encode(key)).decrypt(data.strip())
-    except (InvalidToken, ValueError):
+    except InvalidToken, ValueError:
         # A token has 57 bytes besides its blocks of 16 bytes, in base64 with padding.
         size = len(data.strip().rstrip(b"=")) * 3 // 4
         if len(data.strip()) % 4 or (size - 57) % 16:
@@ -208,7 +208,7 @@ def _time_s(text: str, default_s: float) -> float:
     """Raises ValueError. A time without a zone is taken as local time, as privacyIDEA does."""
     try:
         return datetime.fromisoformat(text).timestamp() if text else default_s
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         raise ValueError(worded("one of its dates can't be read; correct it in privacyIDEA")) from None
 
 
@@ -244,7 +244,7 @@ def _token(line: int, entry: _Entry, user: str, form: str) -> FoundToken:
         period_s = int(entry.info("timeStep", PERIOD_S))
         # The shift is measured from the start of a step, so a token with an exact clock has up to minus one step.
         drift_steps = math.ceil(float(entry.info("timeShift", 0)) / period_s)
-    except (ValueError, ArithmeticError):
+    except ValueError, ArithmeticError:
         raise ValueError(worded("its time step or its time shift can't be read")) from None
     last_step = entry.counter if entry.counter > 0 else None
     return replace(token, period_s=period_s, last_step=last_step, drift_steps=drift_steps)

@@ -218,7 +218,7 @@ def _token(number: int, key: Key, defaults: TokenDefaults, now: datetime) -> Fou
         interval = key.time_interval
         last_step = key.time_offset or 0
         drift = key.time_drift or 0
-    except (PSKCError, ValueError, TypeError, OverflowError):
+    except PSKCError, ValueError, TypeError, OverflowError:
         return Problem(
             number, worded("its secret can't be decrypted: the password or key is wrong, or the file was changed")
         )
@@ -278,7 +278,7 @@ class EncryptedCounters:
         values = {number: key.find(".//{*}Counter/{*}EncryptedValue") for number, key in enumerate(keys, 1)}
         try:
             plain = {number: _decrypt_value(value, container) for number, value in values.items() if value is not None}
-        except (PSKCError, ValueError, TypeError):
+        except PSKCError, ValueError, TypeError:
             plain = {}  # each token is refused then
         digits = {number: value for number, value in plain.items() if value.isdigit()}
         are_bytes = (

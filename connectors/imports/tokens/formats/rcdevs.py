@@ -47,7 +47,7 @@ def _token(row: Row, defaults: TokenDefaults) -> FoundToken:
         secret = fields["TokenKey"]
         kind = TYPES[fields["TokenType"].decode().lower()]
         state, digits, period = (int(fields.get(name) or 0) for name in ("TokenState", "OTPLength", "TOTPTimeStep"))
-    except (KeyError, ValueError, binascii.Error):
+    except KeyError, ValueError, binascii.Error:
         raise ValueError(worded("its data is not a readable HOTP or TOTP token; it may be encrypted")) from None
     is_timed = kind == TOKEN_TYPE_TOTP
     return FoundToken(

@@ -387,7 +387,7 @@ def _is_usual_period(text: str) -> bool:
     return (found := _NUMBER.fullmatch(text)) is not None and found[1] in ("30", "60")
 
 
-def type_of(text: str) -> "TokenType.ValueType | None":
+def type_of(text: str) -> TokenType.ValueType | None:
     return _TYPE_WORDS.get(fold_heading(text).removeprefix("oath")) or TYPES.get(
         find_mentioned_settings(text).get("type", "")
     )
@@ -396,7 +396,7 @@ def type_of(text: str) -> "TokenType.ValueType | None":
 @lru_cache  # the rows of a table have the same words
 def _type_and_algorithm(
     kind: str, algorithm: str, default_type: str, default_algorithm: str
-) -> "tuple[TokenType.ValueType | None, Algorithm.ValueType]":
+) -> tuple[TokenType.ValueType | None, Algorithm.ValueType]:
     """The type is None if nothing states it. Either cell may state both, as in TOTP-SHA256. Raises ValueError."""
     kind, algorithm = (name.rpartition(":")[2] for name in (kind, algorithm))  # PSKC's names are URNs
     stated = find_mentioned_settings(algorithm)
