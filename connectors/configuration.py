@@ -117,11 +117,11 @@ def read_private(spec: str, base: Path, option: str, bytes_max: int) -> bytes:
 def client_context(certificates: str | None = None) -> ssl.SSLContext:
     """Create a TLS context that verifies servers against these CA certificates, or else the system's.
 
-    It decides alike under every Python. From 3.13 on, the default refuses CAs without the extension keyUsage, which
-    OpenSSL and many companies leave out. As with OpenLDAP's tools, the issuing CA is enough without its root.
+    Python's default refuses CAs without the extension keyUsage, which OpenSSL and many companies leave out.
+    As with OpenLDAP's tools, the issuing CA is enough without its root.
     """
     context = ssl.create_default_context(cadata=certificates)
-    context.verify_flags = (context.verify_flags | ssl.VERIFY_X509_PARTIAL_CHAIN) & ~ssl.VERIFY_X509_STRICT
+    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     return context
 
 

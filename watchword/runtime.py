@@ -83,8 +83,8 @@ def _has_threads() -> bool:
 def note_ending(thread: threading.Thread) -> None:
     """Make a fork wait until the system has ended this thread, which has used TLS.
 
-    After a thread's Python code has ended, OpenSSL frees the thread's data under a global lock. Before Python 3.13,
-    even `join` returns earlier. A child that is forked meanwhile inherits the held lock, and hangs when it needs it.
+    After a thread's Python code has ended, OpenSSL frees the thread's data under a global lock. A child that is
+    forked meanwhile inherits the held lock, and hangs when it needs it.
     """
     _ending_threads.append((thread.native_id, time.monotonic() + ENDING_S))
 

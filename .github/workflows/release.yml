@@ -26,7 +26,13 @@ jobs:
       # buildah needs privileges, and stacks overlay mounts, which can't lie on the container's own file system.
       volumes: [/var/tmp, /var/lib/containers]
     steps:
-      - run: apt-get update && apt-get install -y buildah ca-certificates gh git make npm python3-venv
+      - run: apt-get update && apt-get install -y buildah ca-certificates gh git make
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.14"
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
       - uses: actions/checkout@v5
         with:
           persist-credentials: false

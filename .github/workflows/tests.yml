@@ -21,13 +21,19 @@ jobs:
       image: debian:12
       options: --privileged --init
     steps:
-      - run: apt-get update && apt-get install -y build-essential bzip2 ca-certificates git procps python3-venv
+      - run: apt-get update && apt-get install -y build-essential bzip2 ca-certificates git procps
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: mamba-org/setup-micromamba@v3
+      - uses: actions/setup-python@v6
+        with:
+          python-version-file: .python-version
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
       - run: bash .ci/run
 
   newest-python:
@@ -40,8 +46,11 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.14"
-      - run: make test PYTHON=python3.14
+          python-version: "3.15"
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
+      - run: make test PYTHON=python3.15
 
   audit:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
@@ -53,7 +62,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.11"
+          python-version-file: .python-version
       - run: make audit
 
   long:
@@ -64,11 +73,17 @@ jobs:
       image: debian:12
       options: --privileged --init
     steps:
-      - run: apt-get update && apt-get install -y build-essential bzip2 ca-certificates git procps python3-venv
+      - run: apt-get update && apt-get install -y build-essential bzip2 ca-certificates git procps
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: mamba-org/setup-micromamba@v3
+      - uses: actions/setup-python@v6
+        with:
+          python-version-file: .python-version
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
       - run: make test-long

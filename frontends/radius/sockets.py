@@ -19,7 +19,6 @@ from frontends.errors import ConfigurationError
 RECEIVE_BYTES = 4 << 20
 DATAGRAM_BYTES_MAX = 65_535
 DATAGRAMS_AT_ONCE = 1_024  # enough to empty the socket, in which codes would wait behind new sign-ins
-IP_PKTINFO = getattr(socket, "IP_PKTINFO", 8)  # Python 3.11 does not name Linux's number
 SO_TIMESTAMP = getattr(socket, "SO_TIMESTAMP", 29)
 _TIME = struct.Struct("@ll")  # timeval: seconds, microseconds
 _INFO_4 = struct.Struct("=i4s4s")  # in_pktinfo: interface, the local address, the packet's destination
@@ -86,7 +85,7 @@ def _waited_s(info: list[tuple[int, int, bytes]]) -> float:
 def ancillary_for_reply(info: list[tuple[int, int, bytes]]) -> Ancillary:
     """Build the ancillary data that sets a response's source IP address. Routing selects the interface."""
     for level, kind, value in info:
-        if (level, kind) == (socket.IPPROTO_IP, IP_PKTINFO):
+        if (level, kind) == (socket.IPPROTO_IP, socket.IP_PKTINFO):
             _, local, _ = _INFO_4.unpack(value[: _INFO_4.size])
             return ((level, kind, _INFO_4.pack(0, local, bytes(4))),)
         if (level, kind) == (socket.IPPROTO_IPV6, socket.IPV6_PKTINFO):
@@ -117,7 +116,7 @@ def listen(receive: Callable[[bytes, Sender], object], address: Address, beside:
             ):
                 opened.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
         else:
-            opened.setsockopt(socket.IPPROTO_IP, IP_PKTINFO, 1)
+            opened.setsockopt(socket.IPPROTO_IP, socket.IP_PKTINFO, 1)
         # Clients repeat a packet that didn't fit into this buffer only seconds later. The kernel may grant less.
         opened.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, RECEIVE_BYTES)
         opened.setsockopt(socket.SOL_SOCKET, SO_TIMESTAMP, 1)

@@ -14,7 +14,7 @@ from tests.support.debian_packages import program
 from tools.install.ask_services import _acme_directory
 
 DOCUMENT = b'{"newOrder": ""}'
-# The extensions of CAs that Python's own checks refuse from 3.13 on.
+# The extensions of CAs that Python's own checks refuse.
 UNTIDY = {
     "openssl": (),
     "easy-rsa": ("-addext", "basicConstraints=CA:TRUE", "-addext", "keyUsage=cRLSign,keyCertSign"),
@@ -30,21 +30,13 @@ def issue(folder, name, *options):
 
 @pytest.fixture(autouse=True, params=UNTIDY)
 def certificates(tmp_path, monkeypatch, request):
-    """The CA `company` has signed `server`. `other` is the system's only CA. Every Python has the defaults of 3.13."""
+    """The CA `company` has signed `server`. `other` is the system's only CA."""
     for name in ("company", "other"):
         issue(tmp_path, name, *UNTIDY[request.param])
     signed = ("-CA", "company.pem", "-CAkey", "company.key", "-addext", "basicConstraints=CA:FALSE")
     issue(tmp_path, "server", *signed, "-addext", "subjectAltName=IP:127.0.0.1")
     monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "other.pem"))
     monkeypatch.setenv("no_proxy", "127.0.0.1")
-    created = ssl.create_default_context
-
-    def strict(*arguments, **options):
-        context = created(*arguments, **options)
-        context.verify_flags |= ssl.VERIFY_X509_STRICT | ssl.VERIFY_X509_PARTIAL_CHAIN
-        return context
-
-    monkeypatch.setattr(ssl, "create_default_context", strict)
 
 
 @asynccontextmanager
