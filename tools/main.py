@@ -244,10 +244,10 @@ def wrong_use(error: TyperException) -> tuple[str, str]:
     option: Any = getattr(error, "param", None)
     if context is not None and message.startswith("Missing option"):
         example = ", such as a ticket number" if option.name == "reason" else ""
-        return f"{option.opts[0]} is missing", f"add {option.opts[0]} {option.make_metavar(ctx=context)}{example}"
+        return f"{option.opts[0]} is missing", f"add {option.opts[0]} {option.display_name_raw}{example}"
     if context is not None and message.startswith("Missing argument"):
         choices = " ".join(message.partition("Choose from:")[2].split())
-        return f"{option.make_metavar(ctx=context)} is missing", f"choose one of {choices}" if choices else HOW
+        return f"{option.display_name_raw} is missing", f"choose one of {choices}" if choices else HOW
     if option is not None and (match := re.search(r": '(.*)' is not one of (.+)", message, re.DOTALL)):
         name = option.opts[0] if option.opts[0].startswith("-") else "the value"
         return f"{name} can't be {match[1]}", f"choose one of {match[2].replace(chr(39), '').rstrip('.')}"
@@ -268,7 +268,7 @@ def too_many_arguments(context: Any) -> str:
     """Describe the arguments that a command accepts, such as "`user add` takes one USER"."""
     if context is None:
         return "there are more arguments than the command takes"
-    names = [each.make_metavar(context) for each in context.command.params if each.param_type_name == "argument"]
+    names = [each.display_name_raw for each in context.command.params if each.param_type_name == "argument"]
     taken = f"only {' and '.join(names)}" if len(names) > 1 else f"one {names[0]}" if names else "no arguments"
     quoted = (
         "passcode" if {"PASSCODE", "CODE", "CODE2"}.intersection(names) else "name or value" if "USER" in names else ""

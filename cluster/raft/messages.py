@@ -9,7 +9,8 @@ A frame is `[version, incarnation, member, session, start_term, start_index, wal
 Nothing here is ever unpickled.
 """
 
-from dataclasses import dataclass, fields
+from annotationlib import Format, get_annotations
+from dataclasses import dataclass
 from typing import Any, Final, NamedTuple
 
 import msgpack
@@ -211,7 +212,7 @@ _KINDS: Final[tuple[type[Body], ...]] = (
     Notice,
 )
 _NUMBER_OF_KIND: Final = {kind: number for number, kind in enumerate(_KINDS)}
-_FIELDS: Final = {kind: tuple((field.name, str(field.type)) for field in fields(kind)) for kind in _KINDS}
+_FIELDS: Final = {kind: tuple(get_annotations(kind, format=Format.STRING).items()) for kind in _KINDS}
 
 
 @dataclass(frozen=True, slots=True)

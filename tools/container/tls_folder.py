@@ -1,6 +1,5 @@
 """Reads and checks the certificate and key that the platform mounts, as in a Secret of the type kubernetes.io/tls."""
 
-import os
 import ssl
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -12,6 +11,7 @@ from cryptography import x509
 from frontends.server_certificate import KEY_FILE_BYTES_MAX
 from tools.site.files import read_file
 from watchword.errors import InvalidArgument
+from watchword.linux import memfd_create
 from watchword.pem_files import pem_of
 from watchword.text_files import UnusableFile
 
@@ -68,7 +68,7 @@ def check_pair(pair: TlsPair, now: datetime) -> None:
 def _load_as_server(pair: TlsPair) -> None:
     """Load the pair as the services do, so that a weak key is refused too. The key must not reach a disk."""
     context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
-    with open(os.memfd_create("chain"), "wb") as chain, open(os.memfd_create("key"), "wb") as key:
+    with open(memfd_create("chain"), "wb") as chain, open(memfd_create("key"), "wb") as key:
         for file, contents in ((chain, pair.chain), (key, pair.key)):
             file.write(contents)
             file.flush()
