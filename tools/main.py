@@ -28,6 +28,7 @@ from tools.session import (
     VerboseOption,
     begin_group,
     command,
+    list_argument_names,
 )
 from watchword.transport.choice import mark_as_own_process
 from watchword.version import __version__
@@ -244,7 +245,10 @@ def wrong_use(error: TyperException) -> tuple[str, str]:
     option: Any = getattr(error, "param", None)
     if context is not None and message.startswith("Missing option"):
         example = ", such as a ticket number" if option.name == "reason" else ""
-        return f"{option.opts[0]} is missing", f"add {option.opts[0]} {option.display_name_raw}{example}"
+        return (
+            f"{option.opts[0]} is missing",
+            f"add {option.opts[0]} {option.metavar or option.display_type(context)}{example}",
+        )
     if context is not None and message.startswith("Missing argument"):
         choices = " ".join(message.partition("Choose from:")[2].split())
         return f"{option.display_name_raw} is missing", f"choose one of {choices}" if choices else HOW
@@ -268,7 +272,7 @@ def too_many_arguments(context: Any) -> str:
     """Describe the arguments that a command accepts, such as "`user add` takes one USER"."""
     if context is None:
         return "there are more arguments than the command takes"
-    names = [each.display_name_raw for each in context.command.params if each.param_type_name == "argument"]
+    names = list_argument_names(context.command)
     taken = f"only {' and '.join(names)}" if len(names) > 1 else f"one {names[0]}" if names else "no arguments"
     quoted = (
         "passcode" if {"PASSCODE", "CODE", "CODE2"}.intersection(names) else "name or value" if "USER" in names else ""

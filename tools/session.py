@@ -2,6 +2,7 @@
 
 import inspect
 import os
+import re
 import sys
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
@@ -11,7 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Final
 
 import typer
-from typer.core import TyperCommand, TyperGroup, TyperOption
+from typer.core import TyperArgument, TyperCommand, TyperGroup, TyperOption
 
 from tools.output import ExitCode, Output, command_line
 from tools.short_names import NOT_LOOKED_UP, ShortNames, complete_names
@@ -47,22 +48,28 @@ class _HelpFormatter(_TyperFormatter):  # type: ignore[misc]
         return str(super().getvalue()).replace(UNBROKEN_HYPHEN, "-")
 
 
+def format_help_row(parameter: Any, context: Any) -> tuple[str, str] | None:
+    """The name and the text of a parameter in the help, without the Python types that typer adds. None if hidden."""
+    row = parameter.get_help_record(context)
+    if row is None:
+        return None
+    name, text = row
+    if isinstance(parameter, TyperArgument):
+        return parameter.display_name_raw, text
+    return re.sub(r"<list\[(.*)\]>", r"<\1>", name), text
+
+
+def list_argument_names(command: Any) -> list[str]:
+    """The arguments as they are declared, such as `[USER]…`. typer would add more brackets and dots."""
+    return [parameter.display_name_raw for parameter in command.params if isinstance(parameter, TyperArgument)]
+
+
 class _Help:
-    """Help in which switches have no `<bool>` behind them, and arguments no braces around them."""
+    """Help whose lines break only between words."""
 
     def get_help(self, ctx: Any) -> str:
         ctx.formatter_class = _HelpFormatter
         return str(super().get_help(ctx))  # type: ignore[misc]
-
-    def collect_usage_pieces(self, ctx: Any) -> list[str]:
-        return [piece.strip("{}") for piece in super().collect_usage_pieces(ctx)]  # type: ignore[misc]
-
-    def get_params(self, ctx: Any) -> list[Any]:
-        parameters: list[Any] = super().get_params(ctx)  # type: ignore[misc]
-        for parameter in parameters:
-            if isinstance(parameter, TyperOption) and parameter.is_flag:
-                parameter.metavar = ""
-        return parameters
 
 
 class Command(_Help, TyperCommand):
@@ -70,13 +77,16 @@ class Command(_Help, TyperCommand):
 
     option_groups: ClassVar[Mapping[str, str]] = {}
 
+    def collect_usage_pieces(self, ctx: Any) -> list[str]:  # noqa: ARG002
+        return ["[OPTIONS]", *list_argument_names(self)]
+
     def format_options(self, ctx: Any, formatter: Any) -> None:
         headings = {option: heading for heading, options in self.option_groups.items() for option in options.split()}
         sections: dict[str, list[tuple[str, str]]] = {
             each: [] for each in ("Arguments", *self.option_groups, "Options")
         }
         for parameter in self.get_params(ctx):
-            if row := parameter.get_help_record(ctx):
+            if row := format_help_row(parameter, ctx):
                 sections[
                     headings.get(parameter.opts[0], "Options") if isinstance(parameter, TyperOption) else "Arguments"
                 ] += [row]

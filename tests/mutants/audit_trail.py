@@ -28,15 +28,15 @@ def ignore_chain_values_from_elsewhere(patch: pytest.MonkeyPatch) -> None:
 
 
 def block_for_no_time_by_default(patch: pytest.MonkeyPatch) -> None:
-    real = typer.main.get_click_param
+    real = typer.main._get_param
 
     def parameter(meta: Any) -> Any:
-        made, convert = real(meta)
+        made = real(meta)
         if made.opts == ["--for"] and made.default is None:
             made.default = 0
-        return made, convert
+        return made
 
-    patch.setattr(typer.main, "get_click_param", parameter)
+    patch.setattr(typer.main, "_get_param", parameter)
 
 
 def _row(name: str, patch: Patch, test: str, complaint: str) -> Mutant:

@@ -96,7 +96,7 @@ MUTANTS = (
     _row("replay_earns_a_try", deciding.identify_by_passkey, "if reason is Reason.ACCEPTED", "if reason", _METHOD),
     _row("outage_reveals_names", try_password, "await allowance.without_account()", "pass", _EXISTS),
     _row("time_reveals_names", RefusalPace.wait, "REFUSED_AFTER_S", "0", _EXISTS),
-    _row("outage_is_quick", PagePasswords.check, "(NoDecision, errors.WatchwordError)", "()", _EXISTS),
+    _row("outage_is_quick", PagePasswords.check, "NoDecision, errors.WatchwordError", "()", _EXISTS),
     _row("slow_bind_reveals_names", RefusalPace.wait, "self._slowest_s) -", "0) -", _SLOW),
     _row("lost_bind_reveals_names", PagePasswords.check, "if sign_in.user", "if True", _LOST),
     _row("stays_passwordless", finishing._check_first_factor, "command.passwordless", "True", _OPEN),

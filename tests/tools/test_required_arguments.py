@@ -156,7 +156,7 @@ def commands(command: Any, words: tuple[str, ...] = ()) -> Iterator[tuple[str, A
 def required_arguments(name: str, command: Any) -> Iterator[str]:
     for each in command.params:
         if each.required:
-            choices = getattr(each.type, "choices", None)
+            choices = each.type_descriptor.choices
             placeholder = (each.metavar or "").removesuffix("…")
             value = VALUES.get(f"{name} {each.name}") or (choices[0] if choices else VALUES.get(placeholder))
             assert value, f"add a value for {placeholder} of `{name}` to VALUES"

@@ -10,7 +10,7 @@ import typer
 from tools.generate_reference.repetition import Entries, find_shared, split_shared
 from tools.kek_source import KEK_HELP
 from tools.main import application
-from tools.session import HELP_OPTIONS, CommandGroup
+from tools.session import HELP_OPTIONS, CommandGroup, format_help_row, list_argument_names
 
 SHARED: Final = {"profile", "as_json", "verbose", "wide"}  # which the page explains once
 EXAMPLE: Final = "For example: "
@@ -45,11 +45,7 @@ def _walk_commands(context: Any) -> Iterator[Any]:
 
 def _section(context: Any, shared: Entries) -> str:
     path = context.command_path.removeprefix("watchword ")
-    arguments = [
-        piece.strip("{}")
-        for each in _list_own_parameters(context, "argument")
-        for piece in each.get_usage_pieces(context)
-    ]
+    arguments = list_argument_names(context.command)
     required = [each.get_help_record(context)[0] for each in _list_own_parameters(context, "option") if each.required]
     lines = [f"### `{' '.join([path, *arguments, *required])}`", ""]
     for paragraph in (context.command.help or "").split("\n\n"):
@@ -67,7 +63,7 @@ def _entries(context: Any, kind: str) -> Entries:
     """Return a list item for each of the command's arguments or options that has a help text."""
     entries = {}
     for parameter in _list_own_parameters(context, kind):
-        name, help_text = parameter.get_help_record(context)
+        name, help_text = format_help_row(parameter, context) or ("", "")
         description = help_text.removesuffix("[required]").strip()
         if description:
             entries[name] = f"- `{name}`: {_link_page_names(description)}"

@@ -5,6 +5,7 @@ from typing import Any
 
 from tools.generate_reference.commands import SHARED, command_contexts
 from tools.main import EXIT_CODES, HELP
+from tools.session import format_help_row
 from watchword.version import __version__
 
 
@@ -39,7 +40,7 @@ def _paragraphs(text: str) -> Iterator[str]:
 
 def _parameters(context: Any, *, shared: bool = False) -> Iterator[str]:
     for parameter in context.command.params:
-        if (parameter.name in SHARED) == shared and (record := parameter.get_help_record(context)):
+        if (parameter.name in SHARED) == shared and (record := format_help_row(parameter, context)):
             yield f".TP\n\\fB{_escape_for_roff(record[0])}\\fR\n{_escape_for_roff(' '.join(record[1].split()))}"
 
 
