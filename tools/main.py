@@ -245,18 +245,26 @@ def wrong_use(error: TyperException) -> tuple[str, str]:
     option: Any = getattr(error, "param", None)
     if context is not None and message.startswith("Missing option"):
         example = ", such as a ticket number" if option.name == "reason" else ""
-        return (
-            f"{option.opts[0]} is missing",
-            f"add {option.opts[0]} {option.metavar or option.display_type(context)}{example}",
-        )
+        placeholder = option.metavar or option.display_type(context)
+        return f"{option.opts[0]} is missing", f"add {option.opts[0]} {placeholder}{example}"
     if context is not None and message.startswith("Missing argument"):
         choices = " ".join(message.partition("Choose from:")[2].split())
         return f"{option.display_name_raw} is missing", f"choose one of {choices}" if choices else HOW
-    if option is not None and (match := re.search(r": '(.*)' is not one of (.+)", message, re.DOTALL)):
-        name = option.opts[0] if option.opts[0].startswith("-") else "the value"
-        return f"{name} can't be {match[1]}", f"choose one of {match[2].replace(chr(39), '').rstrip('.')}"
+    if option is not None:
+        return describe_wrong_value(option.opts[0] if option.opts[0].startswith("-") else "the value", message)
     like = getattr(error, "possibilities", None) or commands_like(message, context)
     return without_arguments(message), f"did you mean {like[0]}? {HOW}" if like else HOW
+
+
+def describe_wrong_value(name: str, message: str) -> tuple[str, str]:
+    """Return the message and advice for a value that typer has refused."""
+    if match := re.search(r", '(.*)' is not one of (.+)", message, re.DOTALL):
+        return f"{name} can't be {match[1]}", f"choose one of {match[2].replace("'", '').rstrip('.')}"
+    if match := re.search(r"(greater|less) than or equal to (\S+)", message):
+        return f"{name} must be at {'least' if match[1] == 'greater' else 'most'} {match[2]}", HOW
+    if "valid integer" in message:
+        return f"{name} must be a whole number", HOW
+    return message.replace("Value error, ", "").rstrip("."), HOW
 
 
 def commands_like(message: str, context: Any) -> list[str]:
@@ -275,7 +283,11 @@ def too_many_arguments(context: Any) -> str:
     names = list_argument_names(context.command)
     taken = f"only {' and '.join(names)}" if len(names) > 1 else f"one {names[0]}" if names else "no arguments"
     quoted = (
-        "passcode" if {"PASSCODE", "CODE", "CODE2"}.intersection(names) else "name or value" if "USER" in names else ""
+        "passcode"
+        if {"[PASSCODE]", "CODE", "CODE2"}.intersection(names)
+        else "name or value"
+        if "USER" in names
+        else ""
     )
     hint = f" (a {quoted} with spaces needs quotes)" if quoted else ""
     return f"`{context.command_path.removeprefix('watchword ')}` takes {taken}{hint}"
@@ -290,8 +302,7 @@ def without_arguments(message: str) -> str:
     if message.startswith("No such command"):
         match = re.match(r"No such command '([a-z-]+)'(\.|$)", message)
         return f"there is no command {match[1]}" if match else "there is no such command"
-    message = re.sub(r"is not a valid int(eger)?( range)?", "is not a whole number", message)
-    return message.replace("Value error, ", "").rstrip(".?")
+    return message.rstrip(".?")
 
 
 def run(arguments: Sequence[str]) -> int:

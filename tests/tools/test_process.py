@@ -146,6 +146,9 @@ def test_a_misspelt_command_is_corrected_in_one_line() -> None:
     )
     found = watchword("user", "role", "bob", "admin")
     assert found.stderr == "watchword: the value can't be admin: choose one of operator, helpdesk, auditor, none\n"
+    for limit, problem in {"987654x": "a whole number", "0": "at least 1", "987654": "at most 1000"}.items():
+        found = watchword("user", "list", "--limit", limit)
+        assert found.stderr == f"watchword: --limit must be {problem}: see --help for usage\n"
     found = watchword("user", "add", "bob", "--emial", "bob@example.org")
     assert found.stderr.startswith("watchword: there is no option --emial: did you mean --mail?")
     assert "Value error" not in watchword("token", "add", "bob", "--type", "sms").stderr

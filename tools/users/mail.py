@@ -180,7 +180,7 @@ async def status(
 async def retry(
     session: Session,
     mail_id: Annotated[
-        str, typer.Argument(metavar="MAIL", help="The ID shown by `mail status`. Default: all failed messages.")
+        str, typer.Argument(metavar="[MAIL]", help="The ID shown by `mail status`. Default: all failed messages.")
     ] = "",
 ) -> ExitCode:
     """Retry failed or queued email now.

@@ -42,7 +42,7 @@ PasscodeArgument = Annotated[
     str | None,
     typer.Argument(
         help="If omitted or -, it is read from standard input, which keeps it out of the process list.",
-        metavar="PASSCODE",
+        metavar="[PASSCODE]",
         show_default=False,
     ),
 ]
