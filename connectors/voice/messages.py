@@ -29,8 +29,7 @@ class Agent(Struct, frozen=True):
 class Begin(Struct, frozen=True, tag="begin"):
     """The first command. `address` is the local address for SIP and audio; `ca_file` verifies servers over TLS.
 
-    `ipv4_only` is needed because the library can announce a public address to a server with a host name only if it
-    knows the address family.
+    `ipv4_only` keeps SIP and audio off IPv6, since a trunk's public address is an IPv4 address.
     """
 
     address: str

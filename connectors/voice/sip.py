@@ -55,8 +55,9 @@ PACKET_S: Final = 0.02
 FIRST_SOUND_S: Final = 4.0  # after the answer
 REGISTRATION_S: Final = 300
 ANY_ADDRESS: Final = "0.0.0.0"  # noqa: S104 - the library's default
-# The jitter buffer is off because it drops all but one of the packets that arrive late in a burst.
-EVERY_PACKET: Final = "audio_jitter_buffer_type off\n"
+# No delay, so that early media can't pass for audio after the answer, and room for 5 seconds of late packets.
+# The buffer can't be turned off: baresip 4.14 then fails every call with "Invalid argument".
+JITTER_BUFFER: Final = "audio_jitter_buffer_ms 0-20\naudio_jitter_buffer_size 250\n"
 # Without it, the library ignores /etc/hosts. It still looks up SRV records in DNS.
 SYSTEM_RESOLVER: Final = "dns_getaddrinfo yes\n"
 KEYS_APART_MS: Final = 120
@@ -358,7 +359,7 @@ class Line:
             return self._agents[agent]
 
     async def _create(self, agent: messages.Agent) -> UserAgent:
-        parameters = ["100rel=yes", *(["mediaenc=srtp-mand"] if agent.srtp else [])]
+        parameters = ["100rel=yes"]
         if agent.public_address:
             parameters += ["medianat=stun", f"stunserver=stun:{await announcer_of(agent.public_address)}"]
         account = Account(
@@ -369,6 +370,7 @@ class Line:
             reg_interval=REGISTRATION_S if agent.registers else 0,
             transport=agent.transport,  # type: ignore[arg-type]  # the options allow these three
             dtmf_mode="auto",
+            media_encryption="srtp" if agent.srtp else "none",
             auth_user=agent.login or None,
             extra_params=tuple(parameters),
         )
@@ -504,7 +506,7 @@ async def serve(begin: messages.Begin, ca_file: Path | None, reader: asyncio.Str
                 net_interface=begin.address or None,
                 max_concurrent_calls=None,
                 sip_trace=True,
-                extra_config_text=f"{network}{EVERY_PACKET}{SYSTEM_RESOLVER}{trust}",
+                extra_config_text=f"{network}{JITTER_BUFFER}{SYSTEM_RESOLVER}{trust}",
             )
         )
     except BaresipError as error:

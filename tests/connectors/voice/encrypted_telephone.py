@@ -14,8 +14,7 @@ HOST = "127.0.0.1"
 async def main(port: int) -> None:
     runtime = Runtime()
     await runtime.start(Config(net_interface=HOST, extra_config_text=f"sip_listen {HOST}:{port}\n"))
-    only_encrypted = ("mediaenc=srtp-mand", "catchall=yes")
-    account = Account("telephone", HOST, "", reg_interval=0, extra_params=only_encrypted)
+    account = Account("telephone", HOST, "", reg_interval=0, media_encryption="srtp", extra_params=("catchall=yes",))
     telephone = await UserAgent.create(runtime, account)
     tasks = set()
 

@@ -4,6 +4,7 @@ import asyncio
 import socket
 from collections.abc import AsyncIterator
 from dataclasses import replace
+from itertools import batched
 from pathlib import Path
 
 import audioop
@@ -19,7 +20,7 @@ from connectors.voice.prompts import Prompts
 from connectors.voice.trunks import Trunk
 from demo.telephones import telephone
 from demo.telephones.behavior import Behavior
-from demo.telephones.sound import HEAD_BYTES, Sound, parse_offer
+from demo.telephones.sound import HEAD_BYTES, PACKET_S, PACKET_SAMPLES, PCMU, Sound, parse_offer
 from demo.telephones.telephone import Request, Telephones
 from factors.challenge import Effect, Outcome, State, event_of, step
 from tests.support.peers import faulty_peer
@@ -92,6 +93,20 @@ async def test_a_mailbox_that_hangs_up_is_not_a_user_who_refuses(line: Line) -> 
     user = Behavior("hangs up", ringing_tone=True, hangs_up_s=1.0)
     ends = await asyncio.gather(*map(line.to, (silent_after_its_beep, after_a_ringing_tone, user)))
     assert [outcome for outcome, _ in ends] == ["VOICEMAIL", "VOICEMAIL", "HUNG_UP"]
+
+
+async def test_packets_that_arrive_late_in_bursts_are_all_heard(line: Line, monkeypatch: pytest.MonkeyPatch) -> None:
+    burst_packets = 15
+
+    async def play_in_bursts(sound: Sound, audio: bytes, to: tuple[str, int]) -> None:
+        for number, packet in enumerate(batched(audio, PACKET_SAMPLES, strict=False)):
+            if number % burst_packets == 1:  # the first packet is on time
+                await asyncio.sleep(burst_packets * PACKET_S)
+            sound._send(bytes(packet), PCMU, begins=not number, to=to)
+            sound._advance(PACKET_SAMPLES)
+
+    monkeypatch.setattr(Sound, "play", play_in_bursts)
+    assert await line.to(Behavior("tri-tones", sound="tritone", hangs_up_s=3.0)) == ("TRITONE", "")
 
 
 async def test_keys_as_tones_are_heard_unless_the_trunk_forbids_it(line: Line) -> None:
