@@ -7,5 +7,5 @@ WITHOUT_CALLS: Final = "Phone calls are off, because baresip-python is not insta
 
 
 def has_calls() -> bool:
-    """The SIP library has no build for some versions of Python."""
+    """The SIP library is in a separate Debian package, and has no build for some processors."""
     return find_spec("baresip") is not None

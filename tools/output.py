@@ -24,7 +24,6 @@ from tools.words import use_command_line_name
 from watchword import errors
 
 SERVICE_PREFIX = "/opt/watchword/.venv"  # where the Debian package and packaging/install.sh install
-FIRST_PYTHON_WITHOUT_CALLS = (3, 15)
 BEFORE_COMMAND = ", run: "
 BOLD = "\x1b[1m"
 NORMAL = "\x1b[0m"
@@ -134,9 +133,6 @@ class Output:
 
     def not_installed(self, package: str) -> ExitCode:
         """Print how to install the SIP library, which is the only package that can be missing."""
-        if (sys.version_info.major, sys.version_info.minor) >= FIRST_PYTHON_WITHOUT_CALLS:
-            problem = f"phone calls need {package}, which has no build for this version of Python"
-            return self.wrong_use(problem, "install Watchword with Python 3.14 or earlier, or turn calls off")
         if sys.prefix == SERVICE_PREFIX and not Path(sys.prefix, "bin/pip").exists():  # the Debian package
             return self.wrong_use(
                 "phone calls need the package watchword-voice", "run: apt install ./watchword-voice_*.deb"

@@ -1,11 +1,10 @@
 """Tables, lines and moments, as they are printed."""
 
 import io
-from pathlib import Path
 
 import pytest
 
-from tools.output import FIRST_PYTHON_WITHOUT_CALLS, Output, wrap_line
+from tools.output import Output, wrap_line
 from tools.table import table_lines
 from tools.times import moment
 
@@ -114,17 +113,8 @@ def test_a_missing_package_is_named_with_the_command_that_installs_it(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], prefix: str, command: str
 ) -> None:
     monkeypatch.setattr("sys.prefix", prefix)
-    monkeypatch.setattr("tools.output.FIRST_PYTHON_WITHOUT_CALLS", (4, 0))
     monkeypatch.setattr("pathlib.Path.exists", lambda _: True)  # the environment has pip, unlike the Debian package's
     assert Output().not_installed("baresip-python") == 2
     assert capsys.readouterr().err.endswith(
         f"baresip-python is not installed: in the directory of the release, run: {command}\n"
     )
-
-
-def test_a_python_without_the_library_for_calls_is_named_as_the_cause(monkeypatch, capsys):
-    marker = "python_version < '{}.{}'".format(*FIRST_PYTHON_WITHOUT_CALLS)
-    assert marker in (Path(__file__).parents[2] / "pyproject.toml").read_text()
-    monkeypatch.setattr("tools.output.FIRST_PYTHON_WITHOUT_CALLS", (3, 11))
-    assert Output().not_installed("baresip-python") == 2
-    assert "no build for this version of Python" in capsys.readouterr().err
