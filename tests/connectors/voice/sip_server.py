@@ -45,13 +45,15 @@ class SipServer:
 
 
 @asynccontextmanager
-async def sip_server(directory: Path, authority: Authority, telephone: int) -> AsyncIterator[SipServer]:
+async def sip_server(
+    directory: Path, authority: Authority, telephone: int, certified_host: str = HOST
+) -> AsyncIterator[SipServer]:
     """`telephone`: the UDP port for calls. Those with encrypted sound go to a telephone that takes no others."""
     kamailio = program("kamailio", "kamailio")
     packages("kamailio-tls-modules")
     port = free_ports()  # the kernel could give one of its own choice to a client before Kamailio listens
     tls_port, encrypted = port + 1, port + 2
-    leaf = authority.leaf()
+    leaf = authority.leaf(host=certified_host)
     (directory / "key.pem").write_bytes(leaf.key_pem)
     (directory / "certificate.pem").write_bytes(leaf.certificate_pem)
     settings = (

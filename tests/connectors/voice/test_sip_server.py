@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncIterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Literal
 
@@ -94,6 +94,19 @@ async def test_a_server_with_a_certificate_of_another_authority_gets_no_call(pbx
         assert (await pbx.call(trunk, process=process))[0] == "NO_LINE"
     assert trunk.route.error.startswith("the TLS handshake failed: check ca_file")
     assert not pbx.callers
+
+
+async def test_a_server_whose_certificate_lacks_its_ip_address_gets_no_call(pbx: Pbx, tmp_path: Path) -> None:
+    authority = Authority()
+    (tmp_path / "ca.pem").write_bytes(authority.certificate_pem)
+    async with (
+        open_telephones("127.0.0.1") as telephones,
+        sip_server(tmp_path, authority, telephones.port, certified_host="other.example") as server,
+        sip_process(str(tmp_path / "ca.pem")) as process,
+    ):
+        trunk = replace(pbx, server=server).trunk("tls")
+        assert (await pbx.call(trunk, process=process))[0] == "NO_LINE"
+    assert trunk.route.error.endswith("that the certificate is for 127.0.0.1")
 
 
 async def test_the_authoritys_certificate_may_be_in_utf_16(pbx: Pbx, tmp_path: Path) -> None:

@@ -93,7 +93,6 @@ def loaded(folder: Path, trunk: str, top: str = "", server: str = "pbx.example.o
 @pytest.mark.parametrize(
     ("trunk", "complaint"),
     [
-        ('transport = "tls"\noutbound_proxy = "192.0.2.1"', "could not be checked"),
         ('public_address = "nat.example.org"', "not an IPv4 address"),
         ('user = "200"\nregister = true\nfrom_user = "201"', "always calls as its user"),
         ("srtp = true", "in plain text without TLS"),
@@ -131,6 +130,12 @@ def test_tls_trusts_the_systems_authorities_by_default(tmp_path: Path, monkeypat
     (tmp_path / "system.pem").touch()
     monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "system.pem"))
     assert loaded(tmp_path, 'transport = "tls"').begin.ca_file == str(tmp_path / "system.pem")
+
+
+def test_tls_needs_a_ca_file_if_the_system_has_none(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "missing.pem"))
+    with pytest.raises(ConfigurationError, match="could not be checked"):
+        loaded(tmp_path, 'transport = "tls"')
 
 
 def test_each_process_has_its_own_ports(tmp_path: Path) -> None:
