@@ -14,8 +14,7 @@ from werkzeug.security import generate_password_hash
 from tests.examples.programs import EXAMPLES
 from tests.support.client.libraries import CHECKOUT, CLIENTS, go_program, run
 from tests.support.command_lines import DOCS, block_of
-from tests.support.debian_packages import program
-from tests.support.node_packages import locked_modules
+from tests.support.node_packages import locked_modules, node_js
 from tests.support.packaging.environments import Environment, wheel
 
 DEBIANS_GO = Path("/usr/share/gocode")
@@ -106,10 +105,10 @@ def in_node(folder):
     run_as_printed("npm install", folder, npm_config_ignore_scripts="true", npm_config_audit="false")
     (folder / "sign-in.js").write_text(block_of("program-site-users.md", "js") + NODE_EXPORT)
     (folder / "typed.ts").write_text(TYPESCRIPT)
-    options = {"strict": True, "noEmit": True, "module": "nodenext", "types": [], "lib": ["es2022"]}
+    options = {"strict": True, "noEmit": True, "module": "nodenext", "types": [], "lib": ["es2026"]}
     (folder / "tsconfig.json").write_text(json.dumps({"compilerOptions": options}))
     run(compiler, cwd=folder)
-    return [program("node", "nodejs"), "main.js"]
+    return [node_js(), "main.js"]
 
 
 def in_go(folder):

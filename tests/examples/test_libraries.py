@@ -14,7 +14,7 @@ from tests.examples.programs import ADDRESS, EXAMPLES
 from tests.support.client.fake_cluster import HANG, FakeNode
 from tests.support.client.libraries import CLIENTS, HERE, Failed, pointed, run
 from tests.support.debian_packages import packages
-from tests.support.node_packages import locked_modules
+from tests.support.node_packages import locked_modules, node_js
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import challenges_pb2 as challenges
 from watchword.v1.browsers_pb2 import RequestSetupLinkResponse
@@ -157,7 +157,8 @@ def test_the_generated_files_are_current(tmp_path):
     """Run `sh clients/generate.sh` after a change of program.proto."""
     packages("protobuf-compiler", "protoc-gen-go")
     modules = str(locked_modules(CLIENTS / "node"))
-    run("sh", CLIENTS / "generate.sh", tmp_path, cwd=tmp_path, PATH="/usr/bin:/bin", NODE_PATH=modules)
+    path = f"{Path(node_js()).parent}:/usr/bin:/bin"
+    run("sh", CLIENTS / "generate.sh", tmp_path, cwd=tmp_path, PATH=path, NODE_PATH=modules)
     contract, code = "node/lib/descriptor.js", "go/internal/wire/watchword_client.pb.go"
     assert (tmp_path / contract).read_text() == (CLIENTS / contract).read_text()
     numbered = re.compile(r'`protobuf:"[^"]*"|\d+: +"\w+"')  # the rest depends on the generator's version

@@ -22,7 +22,7 @@ from starlette.requests import Request
 from tests.support.chromium import chromium
 from tests.support.debian_packages import packages, program
 from tests.support.end_to_end.running import free_ports, wait_for
-from tests.support.node_packages import node_modules
+from tests.support.node_packages import OPENID_CLIENT_PACKAGE, node_js, node_modules
 from tests.support.oidc.flow import BACK, CODE, SECRET, TABLES, challenge, hidden, oidc_files
 from tests.support.web import in_process
 from tests.support.web.in_process import OWN, FakeCluster
@@ -134,12 +134,12 @@ if (step === 'ask') {
 
 
 def test_openid_client(site: Site) -> None:
-    directory = node_modules("openid-client@6").parent
+    directory = node_modules(OPENID_CLIENT_PACKAGE).parent
 
     def run(step: str, kept: Any = None) -> Any:
         given = json.dumps([site.issuer, SECRET, BACK, step, kept])
         ran = subprocess.run(
-            [program("node", "nodejs"), "--input-type=module", "-e", OPENID_CLIENT, given],
+            [node_js(), "--input-type=module", "-e", OPENID_CLIENT, given],
             cwd=directory,
             env=os.environ | {"NODE_EXTRA_CA_CERTS": str(site.certificate)},
             capture_output=True,

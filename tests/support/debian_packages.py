@@ -25,7 +25,7 @@ OFTEN_NEEDED = (
     *("apache2-bin", "chromium-headless-shell", "curl", "eapoltest", "freeradius", "freeradius-common"),
     *("freeradius-utils", "fuse3", "haproxy", "iproute2", "iptables", "jq", "kamailio", "kamailio-tls-modules"),
     *("kannel", "kannel-extras", "ldap-utils", "ldb-tools", "libapache2-mod-auth-openidc", "libatomic1"),
-    *("libpam-radius-auth", "libsasl2-modules", "nodejs", "oathtool", "openssh-server", "openvpn", "pamtester"),
+    *("libpam-radius-auth", "libsasl2-modules", "oathtool", "openssh-server", "openvpn", "pamtester"),
     *("pebble", "postfix", "prometheus", "radsecproxy", "rclone", "rsyslog", "rsyslog-openssl", "samba", "samba-ad-dc"),
     *("samba-ad-provision", "samba-dsdb-modules", "samba-vfs-modules", "sasl2-bin", "slapd", "swtpm", "winbind"),
     *("libapache2-mod-auth-mellon", "xz-utils", "libprotobuf-dev", "protobuf-compiler", "protobuf-compiler-grpc"),

@@ -11,7 +11,7 @@ import httpx
 import pytest
 
 from tests.support.end_to_end.running import code, enrol
-from tests.support.node_packages import node_modules
+from tests.support.node_packages import OPENID_CLIENT_PACKAGE, node_js, node_modules
 from tests.support.web.accessibility import look
 from tests.support.web.browsing import Place, activated, approve, context, kill, press, run, running, send
 from tests.support.web.entra import claims_by_certificate
@@ -72,8 +72,8 @@ def check_token(place: Place, method: str = "otp") -> None:
         console.log(claims.sub);
     """
     ran = subprocess.run(
-        ["node", "--input-type=module", "-e", program, json.dumps(given)],
-        cwd=node_modules("openid-client@6").parent,
+        [node_js(), "--input-type=module", "-e", program, json.dumps(given)],
+        cwd=node_modules(OPENID_CLIENT_PACKAGE).parent,
         env=os.environ | {"NODE_EXTRA_CA_CERTS": str(place.certificate)},
         capture_output=True,
         text=True,

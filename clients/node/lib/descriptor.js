@@ -93,11 +93,13 @@ const descriptor = {
               "fields": {
                 "requestId": {
                   "type": "string",
-                  "id": 1
+                  "id": 1,
+                  "protoName": "request_id"
                 },
                 "userId": {
                   "type": "string",
-                  "id": 2
+                  "id": 2,
+                  "protoName": "user_id"
                 },
                 "client": {
                   "type": "ClientInfo",
@@ -105,11 +107,13 @@ const descriptor = {
                 },
                 "needsFactor": {
                   "type": "bool",
-                  "id": 5
+                  "id": 5,
+                  "protoName": "needs_factor"
                 },
                 "withoutPasskeys": {
                   "type": "bool",
-                  "id": 9
+                  "id": 9,
+                  "protoName": "without_passkeys"
                 }
               }
             },
@@ -117,7 +121,8 @@ const descriptor = {
               "fields": {
                 "userAddress": {
                   "type": "string",
-                  "id": 4
+                  "id": 4,
+                  "protoName": "user_address"
                 }
               }
             },
@@ -129,7 +134,8 @@ const descriptor = {
                 },
                 "lockedUntilMs": {
                   "type": "int64",
-                  "id": 4
+                  "id": 4,
+                  "protoName": "locked_until_ms"
                 },
                 "rule": {
                   "type": "string",
@@ -141,7 +147,8 @@ const descriptor = {
                 },
                 "furtherGroups": {
                   "type": "string",
-                  "id": 9
+                  "id": 9,
+                  "protoName": "further_groups"
                 }
               }
             },
@@ -160,11 +167,13 @@ const descriptor = {
               "fields": {
                 "requestId": {
                   "type": "string",
-                  "id": 1
+                  "id": 1,
+                  "protoName": "request_id"
                 },
                 "userId": {
                   "type": "string",
-                  "id": 2
+                  "id": 2,
+                  "protoName": "user_id"
                 },
                 "session": {
                   "type": "bytes",
@@ -176,7 +185,8 @@ const descriptor = {
                 },
                 "showsNumber": {
                   "type": "bool",
-                  "id": 5
+                  "id": 5,
+                  "protoName": "shows_number"
                 },
                 "pin": {
                   "type": "string",
@@ -196,7 +206,8 @@ const descriptor = {
               "fields": {
                 "challengeId": {
                   "type": "string",
-                  "id": 1
+                  "id": 1,
+                  "protoName": "challenge_id"
                 },
                 "attempt": {
                   "type": "uint32",
@@ -208,7 +219,8 @@ const descriptor = {
               "fields": {
                 "challengeId": {
                   "type": "string",
-                  "id": 1
+                  "id": 1,
+                  "protoName": "challenge_id"
                 },
                 "decision": {
                   "type": "Decision",
@@ -228,7 +240,8 @@ const descriptor = {
                 },
                 "untilMs": {
                   "type": "int64",
-                  "id": 6
+                  "id": 6,
+                  "protoName": "until_ms"
                 },
                 "others": {
                   "rule": "repeated",
@@ -253,7 +266,8 @@ const descriptor = {
                 },
                 "furtherGroups": {
                   "type": "string",
-                  "id": 14
+                  "id": 14,
+                  "protoName": "further_groups"
                 }
               }
             },
@@ -289,11 +303,13 @@ const descriptor = {
               "fields": {
                 "requestId": {
                   "type": "string",
-                  "id": 1
+                  "id": 1,
+                  "protoName": "request_id"
                 },
                 "userId": {
                   "type": "string",
-                  "id": 2
+                  "id": 2,
+                  "protoName": "user_id"
                 },
                 "passcode": {
                   "type": "string",
@@ -321,7 +337,8 @@ const descriptor = {
                 },
                 "furtherGroups": {
                   "type": "string",
-                  "id": 6
+                  "id": 6,
+                  "protoName": "further_groups"
                 },
                 "method": {
                   "type": "Proof",
@@ -333,7 +350,8 @@ const descriptor = {
                 },
                 "retryAfterMs": {
                   "type": "uint64",
-                  "id": 9
+                  "id": 9,
+                  "protoName": "retry_after_ms"
                 },
                 "receipt": {
                   "type": "string",
@@ -360,11 +378,13 @@ const descriptor = {
               "fields": {
                 "requestId": {
                   "type": "string",
-                  "id": 1
+                  "id": 1,
+                  "protoName": "request_id"
                 },
                 "challengeId": {
                   "type": "string",
-                  "id": 2
+                  "id": 2,
+                  "protoName": "challenge_id"
                 }
               }
             },
@@ -375,11 +395,13 @@ const descriptor = {
               "fields": {
                 "requestId": {
                   "type": "string",
-                  "id": 1
+                  "id": 1,
+                  "protoName": "request_id"
                 },
                 "userId": {
                   "type": "string",
-                  "id": 2
+                  "id": 2,
+                  "protoName": "user_id"
                 },
                 "client": {
                   "type": "ClientInfo",
@@ -387,11 +409,13 @@ const descriptor = {
                 },
                 "needsFactor": {
                   "type": "bool",
-                  "id": 4
+                  "id": 4,
+                  "protoName": "needs_factor"
                 },
                 "byEmail": {
                   "type": "bool",
-                  "id": 5
+                  "id": 5,
+                  "protoName": "by_email"
                 }
               }
             },
@@ -407,15 +431,18 @@ const descriptor = {
               "fields": {
                 "requestId": {
                   "type": "string",
-                  "id": 1
+                  "id": 1,
+                  "protoName": "request_id"
                 },
                 "userId": {
                   "type": "string",
-                  "id": 2
+                  "id": 2,
+                  "protoName": "user_id"
                 },
                 "oldPin": {
                   "type": "string",
-                  "id": 3
+                  "id": 3,
+                  "protoName": "old_pin"
                 },
                 "code": {
                   "type": "string",
@@ -423,7 +450,8 @@ const descriptor = {
                 },
                 "newPin": {
                   "type": "string",
-                  "id": 5
+                  "id": 5,
+                  "protoName": "new_pin"
                 },
                 "client": {
                   "type": "ClientInfo",
@@ -447,11 +475,13 @@ const descriptor = {
               "fields": {
                 "requestId": {
                   "type": "string",
-                  "id": 1
+                  "id": 1,
+                  "protoName": "request_id"
                 },
                 "userId": {
                   "type": "string",
-                  "id": 2
+                  "id": 2,
+                  "protoName": "user_id"
                 }
               }
             },
@@ -462,7 +492,8 @@ const descriptor = {
               "fields": {
                 "userId": {
                   "type": "string",
-                  "id": 1
+                  "id": 1,
+                  "protoName": "user_id"
                 }
               }
             },
@@ -498,11 +529,13 @@ const descriptor = {
                 },
                 "recoveryCodes": {
                   "type": "uint32",
-                  "id": 7
+                  "id": 7,
+                  "protoName": "recovery_codes"
                 },
                 "hadToken": {
                   "type": "bool",
                   "id": 13,
+                  "protoName": "had_token",
                   "options": {
                     "proto3_optional": true
                   }
@@ -520,7 +553,8 @@ const descriptor = {
               "fields": {
                 "lockedUntilMs": {
                   "type": "int64",
-                  "id": 2
+                  "id": 2,
+                  "protoName": "locked_until_ms"
                 }
               }
             },
@@ -528,7 +562,8 @@ const descriptor = {
               "fields": {
                 "tokenId": {
                   "type": "string",
-                  "id": 1
+                  "id": 1,
+                  "protoName": "token_id"
                 },
                 "state": {
                   "type": "TokenState",
@@ -536,11 +571,13 @@ const descriptor = {
                 },
                 "createdMs": {
                   "type": "int64",
-                  "id": 8
+                  "id": 8,
+                  "protoName": "created_ms"
                 },
                 "lastUsedMs": {
                   "type": "int64",
-                  "id": 9
+                  "id": 9,
+                  "protoName": "last_used_ms"
                 }
               }
             },
@@ -556,11 +593,13 @@ const descriptor = {
               "fields": {
                 "requestId": {
                   "type": "string",
-                  "id": 1
+                  "id": 1,
+                  "protoName": "request_id"
                 },
                 "userId": {
                   "type": "string",
-                  "id": 2
+                  "id": 2,
+                  "protoName": "user_id"
                 }
               }
             },
@@ -571,11 +610,13 @@ const descriptor = {
               "fields": {
                 "requestId": {
                   "type": "string",
-                  "id": 1
+                  "id": 1,
+                  "protoName": "request_id"
                 },
                 "userId": {
                   "type": "string",
-                  "id": 2
+                  "id": 2,
+                  "protoName": "user_id"
                 },
                 "type": {
                   "type": "TokenType",
@@ -605,7 +646,8 @@ const descriptor = {
               "fields": {
                 "tokenId": {
                   "type": "string",
-                  "id": 1
+                  "id": 1,
+                  "protoName": "token_id"
                 },
                 "uri": {
                   "type": "string",
@@ -617,11 +659,13 @@ const descriptor = {
               "fields": {
                 "requestId": {
                   "type": "string",
-                  "id": 1
+                  "id": 1,
+                  "protoName": "request_id"
                 },
                 "tokenId": {
                   "type": "string",
-                  "id": 2
+                  "id": 2,
+                  "protoName": "token_id"
                 },
                 "code": {
                   "type": "string",
@@ -641,11 +685,13 @@ const descriptor = {
               "fields": {
                 "requestId": {
                   "type": "string",
-                  "id": 1
+                  "id": 1,
+                  "protoName": "request_id"
                 },
                 "tokenId": {
                   "type": "string",
-                  "id": 2
+                  "id": 2,
+                  "protoName": "token_id"
                 }
               }
             },
@@ -656,11 +702,13 @@ const descriptor = {
               "fields": {
                 "requestId": {
                   "type": "string",
-                  "id": 1
+                  "id": 1,
+                  "protoName": "request_id"
                 },
                 "userId": {
                   "type": "string",
-                  "id": 2
+                  "id": 2,
+                  "protoName": "user_id"
                 },
                 "receipt": {
                   "type": "string",
@@ -681,11 +729,13 @@ const descriptor = {
               "fields": {
                 "requestId": {
                   "type": "string",
-                  "id": 1
+                  "id": 1,
+                  "protoName": "request_id"
                 },
                 "userId": {
                   "type": "string",
-                  "id": 2
+                  "id": 2,
+                  "protoName": "user_id"
                 }
               }
             },
@@ -720,7 +770,8 @@ const descriptor = {
               "fields": {
                 "retryDelay": {
                   "type": "Delay",
-                  "id": 1
+                  "id": 1,
+                  "protoName": "retry_delay"
                 }
               },
               "nested": {
@@ -751,7 +802,8 @@ const descriptor = {
                   "fields": {
                     "typeUrl": {
                       "type": "string",
-                      "id": 1
+                      "id": 1,
+                      "protoName": "type_url"
                     },
                     "value": {
                       "type": "bytes",

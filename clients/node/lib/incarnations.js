@@ -90,14 +90,13 @@ const textOf = ({ counter, id }) => `${counter}-${id}`
 /** @type {(path: string, text: string) => Promise<void>} It is atomic, since other clients read the file. */
 async function replaceFile(path, text) {
   const temporary = `${path}.${randomUUID()}`
-  const file = await open(temporary, 'wx')
+  await using file = await open(temporary, 'wx')
   try {
     await file.writeFile(text)
     await file.chmod(0o644)
     await file.sync()
     await rename(temporary, path)
   } finally {
-    await file.close()
     await rm(temporary, { force: true })
   }
 }

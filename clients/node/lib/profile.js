@@ -55,7 +55,7 @@ export async function readIdentity({ caFile, certificateFile, keyFile }, known) 
     if (!own.checkPrivateKey(decoded(keyFile, 'unencrypted private key', () => createPrivateKey(key)))) {
       throw new Error(`${keyFile} is not its key`)
     }
-    if (Date.now() < Date.parse(own.validFrom) || Date.now() > Date.parse(own.validTo)) {
+    if (new Date() < own.validFromDate || new Date() > own.validToDate) {
       throw new Error(`it is only valid from ${own.validFrom} to ${own.validTo}`)
     }
     return {

@@ -17,7 +17,7 @@ from connectors.sms.configuration import load_configuration
 from connectors.sms.provider import Fate, Provider, Sending, Text
 from connectors.sms.sending import Texts
 from connectors.sms.wording import text_of, texts_of
-from tests.support.node_packages import node_modules
+from tests.support.node_packages import node_js, node_modules
 from tests.support.peers import faulty_peer
 from tests.support.sms.provider_stand_in import StandIn, provider
 from tests.support.sms.scripted_center import configuration_file
@@ -166,7 +166,7 @@ def test_a_text_begins_with_the_code_in_the_users_language() -> None:
 def centre() -> Iterator[tuple[int, subprocess.Popen[str]]]:
     """The port of a message centre (npm `smpp`), and its process."""
     environment = {**os.environ, "NODE_PATH": str(node_modules("smpp@0.5.1"))}
-    with subprocess.Popen(["node", CENTRE], stdout=subprocess.PIPE, text=True, env=environment) as process:
+    with subprocess.Popen([node_js(), CENTRE], stdout=subprocess.PIPE, text=True, env=environment) as process:
         assert process.stdout is not None
         yield json.loads(process.stdout.readline())["port"], process
         process.kill()

@@ -16,8 +16,8 @@ from itertools import count
 from pathlib import Path
 from typing import Any
 
-from tests.support.debian_packages import packages, program
-from tests.support.node_packages import locked_modules
+from tests.support.debian_packages import packages
+from tests.support.node_packages import locked_modules, node_js
 from watchword import errors
 from watchword.client import TIMEOUT_S, AccessContext
 from watchword.internal_client import InternalClient
@@ -41,7 +41,7 @@ def node_program(main: Path) -> list[str]:
     library = main.parent / "node_modules/watchword-client"
     shutil.copytree(CLIENTS / "node", library, ignore=shutil.ignore_patterns("node_modules"))
     (library / "node_modules").symlink_to(locked_modules(CLIENTS / "node"))
-    return [program("node", "nodejs"), str(main)]
+    return [node_js(), str(main)]
 
 
 def go_program(folder: Path, flags: str = "") -> list[str]:
