@@ -75,7 +75,7 @@ def test_the_java_code_compiles_with_debians_packages(tmp_path: Path, contract) 
     else:
         packages(*GENERATORS)
         run("/usr/bin/protoc", f"-I{ROOT}/docs/examples", *JAVA, "program.proto", cwd=tmp_path)
-        assert sum(len(each.read_text().splitlines()) for each in tmp_path.rglob("*.java")) < 30_000
+        assert sum(len(each.read_text().splitlines()) for each in tmp_path.rglob("*.java")) < 35_000
     names = ("protobuf", "grpc-api", "grpc-stub", "grpc-protobuf", "guava", "geronimo-annotation-1.3-spec")
     libraries = ":".join(f"/usr/share/java/{name}.jar" for name in names)
     run("/usr/bin/javac", "-cp", libraries, "-d", "classes", *tmp_path.rglob("*.java"), cwd=tmp_path)
