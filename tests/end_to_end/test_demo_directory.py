@@ -112,7 +112,7 @@ async def test_the_connector_finds_all_users_through_nested_groups(session):
     tables = services.validate_site_file(texts.with_tables("", completed(PAGES)).encode())
     assert {"directory", "backups", "alerts"} <= set(services.services_in(tables))
     options = msgspec.convert(reading.plain(services.all_options_of("directory", tables)[0]), Options)
-    found = await reader_of(Connection(session, options.directory, "ldap://demo"), options).members(
+    found = await reader_of(Connection(session, options.directory, "ldap://demo", None), options).members(
         f"cn=Employees,ou=Groups,{BASE}"
     )
     assert (len({each.id for each in found.entries if each.enabled}), found.problems) == (254, ())

@@ -34,7 +34,8 @@ def get(cluster: Cluster, number: int, path: str) -> tuple[int, str]:
         with urllib.request.urlopen(url, timeout=20) as answer:
             return answer.status, answer.read().decode()
     except urllib.error.HTTPError as error:
-        return error.code, error.read().decode()
+        with error:
+            return error.code, error.read().decode()
 
 
 def scrape(cluster: Cluster, number: int) -> dict[tuple[str, tuple[tuple[str, str], ...]], float]:

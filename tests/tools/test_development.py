@@ -8,7 +8,9 @@ SIGNALLED_AT_EVERY_LINE = """
 import signal, sys
 from demo.up import StopRequest
 
-def signalled(*_):
+def signalled(frame, *_):
+    if frame.f_code is StopRequest.on_signal.__code__:
+        return None  # each run of the handler would cause the next
     signal.raise_signal(signal.SIGTERM)
     return signalled
 

@@ -10,6 +10,7 @@ from tools.generate_reference.log_events import logged_events
 from tools.generate_reference.log_meanings import LEVELS, MEANINGS
 from tools.generate_reference.site import site_sections
 from tools.kek_source import KEK_HELP
+from tools.session import format_help_row
 
 
 @pytest.mark.parametrize("name", PAGES)
@@ -67,7 +68,7 @@ def test_each_option_of_a_command_is_found_from_its_section() -> None:
         for option in context.command.params:
             if option.param_type_name != "option" or option.name in SHARED or option.help in {KEK_HELP, None, ""}:
                 continue
-            name, _ = option.get_help_record(context)
+            name, _ = format_help_row(option, context)
             text = shared if name in shared_names(section) else section
             item = text.partition(f"- `{name}`: ")[2]
             assert item.startswith(option.help.partition("docs/")[0]), (context.command_path, name)
