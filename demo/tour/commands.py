@@ -21,6 +21,12 @@ class CommandRun:
         self.exit_code: int | None = None
         self._task = asyncio.create_task(self._run("--profile", str(profile), *words))
 
+    @property
+    def summary(self) -> list[str]:
+        """The last two lines, and a drill's result, which comes before its details."""
+        results = [line for line in self.lines[:-2] if line.startswith(("Drill passed", "Drill failed"))]
+        return [*results, *self.lines[-2:]]
+
     async def _run(self, *words: str) -> None:
         process = await asyncio.create_subprocess_exec(*WATCHWORD, *words, stdin=DEVNULL, stdout=PIPE, stderr=STDOUT)
         assert process.stdout is not None, "it is a pipe"

@@ -208,7 +208,8 @@ class EventWriter:
             while not self._closing.is_set():
                 self._wake.wait(SYNC_S)
                 self._wake.clear()
-                self._closing.wait(self._gather_s)
+                # In portable builds of Python, a wait for an event would last longer if the wall clock is set back.
+                time.sleep(self._gather_s)
                 self._writing_since = self._monotonic()
                 is_written = self.write_out(sync=self._is_sync_due())
                 self._writing_since = None

@@ -7,11 +7,14 @@ import sys
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
+from hashlib import sha256
 from pathlib import Path
 
 import pytest
 
 from tests.parts import needs
+from tests.support.debian_packages import packages
+from tests.support.kept_files import kept_path
 from tests.warm_start import ADDRESS, LIKE, likeness
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -25,7 +28,19 @@ def faketime(offset: str) -> dict[str, str]:
     library = next(Path(libfaketime.__file__).parent.rglob("libfaketime.so*"), None)
     if library is None:
         pytest.skip("the package libfaketime has no library for it")
-    return {"LD_PRELOAD": str(library), "FAKETIME": offset, "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
+    preloaded = f"{library}:{_build_semaphore_deadlines()}"
+    return {"LD_PRELOAD": preloaded, "FAKETIME": offset, "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
+
+
+def _build_semaphore_deadlines() -> Path:
+    packages("gcc", "libc6-dev")
+    source = Path(__file__).with_name("semaphore_deadlines.c")
+    library = kept_path(f"{source.stem}-{sha256(source.read_bytes()).hexdigest()[:8]}.so")
+    if not library.exists():
+        unfinished = library.with_suffix(f".{os.getpid()}")
+        subprocess.run(["gcc", "-shared", "-fPIC", "-O2", "-o", unfinished, source], check=True)
+        unfinished.rename(library)
+    return library
 
 
 @contextmanager
