@@ -24,33 +24,34 @@ if [ "$(readlink /usr/bin/watchword)" = /opt/watchword/.venv/bin/watchword ]; th
 fi
 
 environment=/opt/watchword/.venv
+if [ -d environment ]; then . environment/libexec/python.sh; else . libexec/python.sh; fi
+find_python "${PYTHON:-}"
 
-# find_python VERSIONS CONDITION sets $python to the first one that meets the condition.
-# On some systems, such as RHEL 9, python3 is too old, and a newer one is installed beside it.
-find_python() {
-    for python in ${PYTHON:-python3 $(seq -f python3.%g 11 20)}; do
-        if "$python" -c "import os, sys; sys.exit(not $2)" 2>/dev/null; then return; fi
-    done
-    echo "install.sh: Watchword needs Python $1${PYTHON:+, which $PYTHON is not}." >&2
-    echo "Install it (RHEL 9: dnf install python3.12), or name it with PYTHON=PATH." >&2 && exit 1
+# The name of the folder in which a Python looks for its libraries.
+library_folder() {
+    "$1" -IBc 'import sys; print("lib/python%d.%d" % sys.version_info[:2])'
 }
 
 # The present installation stays in place until the new one is complete, and has run.
 install_from_archive() {
-    find_python "$(ls environment/lib | sed -n '1s/python//p; $s/python/to /p' | xargs)" \
-        'os.path.isdir("environment/lib/python%d.%d" % sys.version_info[:2])'
     echo "installing Watchword into /opt/watchword, which takes a minute"
     rm -rf $environment.new $environment.old
     trap 'rm -rf $environment.new' EXIT
-    "$python" -m venv --without-pip $environment.new
-    rm $environment.new/bin/[aA]ctivate*
-    cp -R --preserve=links environment/bin environment/lib $environment.new
+    mkdir -p /opt/watchword
+    cp -R --preserve=links environment $environment.new
     chmod -R go+rX $environment.new
+    ln -sfn "$python" $environment.new/bin/python
     if ! $environment.new/bin/python -Ic 'import cryptography.x509, grpc'; then
         echo "install.sh: the libraries don't run here, so nothing was changed." >&2
         echo "You need the archive for this processor ($(uname -m)), glibc 2.34 or newer, and libstdc++." >&2 && exit 1
     fi
     $environment.new/bin/compile-byte-code
+    # Until they are restarted, the programs of an earlier release may need libraries for a Python that this one lacks.
+    if used=$(library_folder $environment/bin/python 2>/dev/null) && [ ! -e "environment/$used" ]; then
+        [ ! -d "$environment/$used" ] || cp -al "$environment/$used" $environment.new/lib
+    fi
+    link_python
+    ln -sfn $python_link $environment.new/bin/python
     [ ! -e $environment ] || mv $environment $environment.old
     mv $environment.new $environment
     rm -rf $environment.old
@@ -62,7 +63,6 @@ pip_install() {
 
 install_from_source() (
     cd ..
-    find_python "3.11 or newer" 'sys.version_info >= (3, 11)'
     if ! "$python" -c 'import ensurepip, venv' 2>/dev/null; then
         package=${python##*/}-venv
         command -v apt-get >/dev/null || { echo "install.sh: first install venv and pip for $python" >&2 && exit 1; }
@@ -70,9 +70,13 @@ install_from_source() (
         apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -qq -y "$package" >/dev/null
     fi
     echo "installing the packages of requirements.txt into /opt/watchword, which takes a minute"
-    # After an upgrade of the system's Python, the environment must be made anew, and so must one of a Python that is too old.
-    $environment/bin/pip --version 2>/dev/null | grep -Eq 'python 3\.(1[1-9]|[2-9][0-9])' ||
-        "$python" -m venv $environment --clear
+    # With another Python, the environment is made anew. Running programs keep the libraries of another version.
+    libraries=$environment/$(library_folder "$python")
+    if [ "$(realpath -m $environment/bin/python)" != "$(realpath "$python")" ] ||
+        ! $environment/bin/pip --version >/dev/null 2>&1; then
+        rm -rf $environment/bin "$libraries"
+        "$python" -m venv $environment
+    fi
     # The pinned setuptools builds Watchword, and the two libraries that have no wheels.
     for names in setuptools 'http-ece|pysyncobj'; do
         sed -En "/^($names)==/,/# via/p" requirements-dev.txt >$environment/pins.txt
@@ -82,9 +86,9 @@ install_from_source() (
     pip_install --require-hashes -r requirements.txt
     echo "installing Watchword"
     pip_install --no-deps --no-build-isolation --force-reinstall .
-    for code in $environment/lib/python3*/site-packages/watchword_server; do
-        [ ! -d "$code" ] || echo watchword_server >"$code.pth" # for units that run `python -m tools.NAME`
-    done
+    echo watchword_server >"$libraries/site-packages/watchword_server.pth" # for units that run `python -m tools.NAME`
+    cp packaging/sitecustomize.py "$libraries/site-packages"
+    link_python
 )
 
 if [ -d environment ]; then install_from_archive; else install_from_source; fi

@@ -30,7 +30,7 @@ def read_arguments() -> argparse.Namespace:
     parser.add_argument("kind", choices=PROGRAMS)
     parser.add_argument("--arch", choices=PROCESSORS, default=own, required=not own, help="default: this machine's")
     parser.add_argument("--maintainer", default=MAINTAINER, metavar="'NAME <ADDRESS>'")
-    parser.add_argument("--base", help="for the image: an image of Debian 13; `local` makes one from a Debian mirror")
+    parser.add_argument("--base", help="for the image: Debian 13 with Python; `local` makes it without a registry")
     parser.add_argument("--out", type=Path, default=CHECKOUT / "dist", metavar="FOLDER")
     parser.add_argument("--fast", action="store_true", help="compress less, for a trial")
     parser.add_argument("--version", help="build under another version number, to try an upgrade")
@@ -41,6 +41,8 @@ def read_arguments() -> argparse.Namespace:
         parser.error(f"build the image for {given.arch} on a machine with that processor")
     if given.base == "local" and os.geteuid() != 0:
         parser.error("only root can make a base image: run this with sudo")
+    if given.base == "local" and not shutil.which("micromamba"):
+        parser.error("a local base image gets its Python from conda-forge: install micromamba")
     return given
 
 
@@ -52,7 +54,7 @@ def main() -> None:
     os.umask(0o022)
     out = given.out.resolve()
     out.mkdir(parents=True, exist_ok=True)
-    sys.stderr.write(f"Building for {given.arch} and Python {PYTHONS[0]} to {PYTHONS[-1]}. This takes a few minutes.\n")
+    sys.stderr.write(f"Building for {given.arch} and Python {' and '.join(PYTHONS)}. This takes a few minutes.\n")
     with tempfile.TemporaryDirectory() as scratch, tempfile.TemporaryDirectory() as context:
         tree = build_tree(Path(scratch), given.arch, given.version)
         if given.kind == "deb":

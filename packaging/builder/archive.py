@@ -13,8 +13,6 @@ def build_archive(tree: Tree, out: Path, *, is_fast: bool) -> Path:
     folder.mkdir()
     (tree.root / ENVIRONMENT).rename(folder / "environment")
     (tree.root / "usr/share/doc/watchword").rename(folder / "doc")
-    for path in (*folder.glob("environment/bin/python*"), folder / "environment/pyvenv.cfg"):
-        path.unlink()  # install.sh chooses the Python
     for path in (*list_units(), PACKAGING / "watchword.needrestart", PACKAGING / "install.sh", CHECKOUT / "LICENSE"):
         shutil.copyfile(path, folder / path.name)
     (folder / "install.sh").chmod(0o755)

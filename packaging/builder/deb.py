@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Final
 
 from notices import add_notices
-from tree import ENVIRONMENT, GLIBC, PACKAGING, PYTHONS, Tree, library_folders, list_units, run, write
+from tree import ENVIRONMENT, GLIBC, PACKAGING, PYTHON_FUNCTIONS, PYTHONS, Tree, library_folders, list_units, run, write
 
 # The SIP library contains an old OpenSSL, so only those who make calls should have it.
 SIP_LIBRARY: Final = "baresip-python"
@@ -29,6 +29,9 @@ def add_system_files(root: Path, source: Path) -> None:
     for kind in ("sysusers", "tmpfiles"):
         write(root / f"usr/lib/{kind}.d/watchword.conf", (PACKAGING / f"watchword.{kind}").read_text())
     write(root / "etc/needrestart/conf.d/watchword.conf", (PACKAGING / "watchword.needrestart").read_text())
+    # The package doesn't depend on python3: few distributions have a supported one, and with an upper bound, apt would
+    # remove the package when it upgrades the system.
+    write(root / "DEBIAN/triggers", "".join(f"interest-noawait /usr/bin/python{each}\n" for each in ("3", *PYTHONS)))
     page = run(sys.executable, "-m", "tools.generate_reference.manual_page", cwd=source)
     write(root / "usr/share/man/man1/watchword.1.gz", page)
     for shell, file in COMPLETIONS.items():
@@ -66,7 +69,7 @@ def add_debian_files(root: Path, values: dict[str, str]) -> None:
     size_kib = run("du", "--summarize", "--apparent-size", "-k", root).split()[0]
     for source in PACKAGING.glob(f"deb/{root.name}.*"):
         file = root / "DEBIAN" / source.suffix[1:]
-        text = source.read_text()
+        text = source.read_text().replace("# @python.sh@\n", PYTHON_FUNCTIONS.read_text())  # not unpacked yet
         write(file, text.format(size_kib=size_kib, **values) if file.name == "control" else text)
         file.chmod(0o755 if text.startswith("#!") else 0o644)
 
@@ -82,7 +85,6 @@ def build_packages(tree: Tree, out: Path, maintainer: str, *, is_fast: bool) -> 
         "version": debian_version(tree.version),
         "architecture": tree.architecture,
         "maintainer": maintainer,
-        "python": PYTHONS[0],  # with an upper bound, apt would remove the package when it upgrades the system
         "glibc": GLIBC,
     }
     voice = tree.root.with_name("watchword-voice")

@@ -4,14 +4,21 @@ import os
 from pathlib import Path
 from typing import Final
 
-from tree import PACKAGING, run
+from tree import PACKAGING, PYTHONS, run
 
 NAME: Final = "watchword:latest"
-LOCAL_BASE: Final = "localhost/debian:13"
+LOCAL_BASE: Final = "localhost/python:trixie"
+
+
+def add_python(root: Path) -> None:
+    prefix = Path("/opt/python")
+    place = ("--prefix", root / prefix.relative_to("/"), "--relocate-prefix", prefix, "--always-copy")
+    run("micromamba", "create", "--yes", *place, "--channel", "conda-forge", f"python={PYTHONS[-1]}")
+    (root / "usr/local/bin/python3").symlink_to(prefix / "bin/python3")
 
 
 def make_base() -> str:
-    """Make a base image from a Debian mirror, so that no registry is needed. Returns its name."""
+    """Make a base image from a Debian mirror and conda-forge, so that no registry is needed. Returns its name."""
     container = run("buildah", "from", "scratch").strip()
     try:
         root = Path(run("buildah", "mount", container).strip())
@@ -19,6 +26,7 @@ def make_base() -> str:
         run("debootstrap", "--force-check-gpg", "--variant=minbase", "trixie", root, *mirror)
         for package in root.glob("var/cache/apt/archives/*.deb"):
             package.unlink()
+        add_python(root)
         run("buildah", "commit", "--quiet", container, LOCAL_BASE)
     finally:
         run("buildah", "rm", container)

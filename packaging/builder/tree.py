@@ -1,7 +1,7 @@
 """Builds the tree of files that the packages, the archive and the image contain.
 
-It is a virtual environment with a folder of libraries for each version of Python, so it keeps working when the system's
-Python changes. Only extension modules and metadata differ between these folders. All other files are stored once, as
+It is a virtual environment with a folder of libraries for each version of Python, so it runs on whichever of them the
+machine has. Only extension modules and metadata differ between these folders. All other files are stored once, as
 hard links. Symbolic links would not do: dpkg never replaces a folder with one, and the processes that run during an
 upgrade still read from their folder.
 """
@@ -21,7 +21,8 @@ from typing import Final
 PACKAGING: Final = Path(__file__).resolve().parents[1]
 CHECKOUT: Final = PACKAGING.parent
 ENVIRONMENT: Final = "opt/watchword/.venv"
-PYTHONS: Final = ("3.11", "3.12", "3.13", "3.14")
+PYTHON_FUNCTIONS: Final = PACKAGING / "libexec/python.sh"
+PYTHONS: Final[list[str]] = re.findall(r'^pythons="(.*?)"', PYTHON_FUNCTIONS.read_text(), re.MULTILINE)[0].split()
 PROCESSORS: Final = {"amd64": "x86_64", "arm64": "aarch64"}  # Debian's names, and those of Linux
 GLIBC: Final = "2.34"  # that of RHEL 9
 # These are pure Python. Any other library without a wheel fails the build, since it might be compiled for this machine.
@@ -109,12 +110,14 @@ def merge(folders: dict[str, Path]) -> None:
 
 
 def add_programs(environment: Path) -> None:
-    write(environment / "pyvenv.cfg", "home = /usr/bin\ninclude-system-site-packages = false\n")
-    shutil.copytree(PACKAGING / "bin", environment / "bin")
-    for program in environment.glob("bin/*"):
-        program.chmod(0o755)
-    for name in ("python", "python3"):
-        (environment / "bin" / name).symlink_to("/usr/bin/python3")
+    # Without the key `home`, Python follows the links to find its standard library.
+    write(environment / "pyvenv.cfg", "include-system-site-packages = false\n")
+    for folder in ("bin", "libexec"):
+        shutil.copytree(PACKAGING / folder, environment / folder)
+        for file in (environment / folder).iterdir():
+            file.chmod(0o755 if file.read_text().startswith("#!") else 0o644)
+    (environment / "bin/python").symlink_to("/opt/watchword/python")
+    (environment / "bin/python3").symlink_to("python")
 
 
 def add_documents(folder: Path, source: Path) -> None:
@@ -138,6 +141,7 @@ def build_tree(scratch: Path, architecture: str, version: str | None) -> Tree:
         unpack_libraries(folder, python, architecture)
         shutil.unpack_archive(wheel, folder, "zip")
         write(folder / "watchword_server.pth", "watchword_server\n")  # for units that run `python -m tools.NAME`
+        shutil.copyfile(PACKAGING / "sitecustomize.py", folder / "sitecustomize.py")
     merge(library_folders(root))
     add_programs(root / ENVIRONMENT)
     run("chmod", "-R", "u=rwX,go=rX", root)  # whatever the umask of the checkout was

@@ -4,6 +4,7 @@ Each is built once, as root, and kept in the folder that WATCHWORD_BASES names (
 A layer's name contains a hash of its script, so a changed script builds a new one. The folder can be deleted whenever
 no machine runs. Building is the only step that uses the host's network. WATCHWORD_MIRROR names a Debian mirror,
 and WATCHWORD_UBUNTU_MIRROR one for Ubuntu. Without the latter, Debian with Ubuntu's version of Python stands in.
+Other versions of Python than the distribution's come from conda-forge, through micromamba.
 """
 
 import fcntl
@@ -57,12 +58,16 @@ packages() {
     rm -rf /usr/sbin/policy-rc.d /var/cache/apt/archives/*.deb /var/cache/apt/*.bin /var/lib/apt/lists/*_*
 }
 """
-# Builds python3.deb, which makes version $python in /usr/local/python the system's Python.
+# Builds python3.deb, which makes version $python in /opt the system's Python.
 PYTHON_PACKAGE = """
-mkdir -p python3/usr/bin python3/DEBIAN && ln -s /usr/local/python/bin/python$python python3/usr/bin/python3
+mkdir -p python3/usr/bin python3/DEBIAN && ln -s /opt/python$python/bin/python3 python3/usr/bin/python3
 printf '%s\\n' 'Package: python3' "Version: $python" 'Architecture: all' 'Replaces: python3-minimal' \\
     'Maintainer: none' 'Description: stand-in' >python3/DEBIAN/control
 dpkg-deb --build python3
+"""
+FUTURE_VERSION = """
+import collections, sys
+sys.version_info = collections.namedtuple("Version", "major minor micro releaselevel serial")(3, 16, 0, "final", 0)
 """
 
 
@@ -138,7 +143,8 @@ def run_in(base: Base, script: str, mounts: Mapping[str, Path], changes: Path | 
 def layer(name: str, base: Base, script: str, files: Mapping[str, bytes] | None = None) -> Base:
     """A base with the changes of a shell script. The script has the function `packages`, and `files` in /run/files."""
     files = files or {}
-    digest = hashlib.sha256(repr((base[0].name, script, sorted(files.items()))).encode()).hexdigest()[:10]
+    below = [each.name for each in base]
+    digest = hashlib.sha256(repr((below, script, sorted(files.items()))).encode()).hexdigest()[:10]
 
     def build(folder: Path) -> None:
         with tempfile.TemporaryDirectory() as given:
@@ -149,24 +155,47 @@ def layer(name: str, base: Base, script: str, files: Mapping[str, bytes] | None 
     return (kept(f"{name}-{digest}", build), *base)
 
 
-def with_python(version: str, base: Base) -> Base:
-    """A base that also has this version of Python, in /usr/local/python."""
+def with_python(version: str, base: Base, platform: str | None = None) -> Base:
+    """A base that also has this version of Python, as docs/install.md adds it. `platform` is one of conda's."""
+    prefix = f"/opt/python{version}"
 
     def build(folder: Path) -> None:
         assert shutil.which("micromamba"), f"install micromamba for Python {version}"
-        place = ("--prefix", folder / "usr/local/python", "--relocate-prefix", "/usr/local/python", "--always-copy")
-        call("micromamba", "create", "--yes", *place, "--channel", "conda-forge", f"python={version}")
+        options = ["--prefix", f"{folder}{prefix}", "--relocate-prefix", prefix, "--always-copy"]
+        options += ["--platform", platform, "--no-pyc"] if platform else []
+        call("micromamba", "create", "--yes", *options, "--channel", "conda-forge", f"python={version}")
+        call("mkdir", "-p", folder / "usr/local/bin")
+        call("ln", "-s", f"{prefix}/bin/python{version}", folder / "usr/local/bin")
 
-    return (kept(f"python{version}", build), *base)
+    return (kept(f"conda-python{version}-{platform or 'native'}", build), *base)
+
+
+def with_future_python(base: Base) -> Base:
+    """A base with a stand-in for Python 3.16 in /opt/python3.16: it is 3.15, and reports the other version."""
+    script = """
+    mv /opt/python3.15 /opt/python3.16; rm /usr/local/bin/python3.15
+    cp /run/files/sitecustomize.py /opt/python3.16/lib/python3.15
+    """
+    return layer("future-python", with_python("3.15", base), script, {"sitecustomize.py": FUTURE_VERSION.encode()})
+
+
+def with_system_python(version: str, base: Base) -> Base:
+    """A base whose /usr/bin/python3 has this version."""
+    script = f"cd /run; python={version}; {PYTHON_PACKAGE} dpkg --install python3.deb; rm /usr/local/bin/python$python"
+    return layer(f"system-python{version}", with_python(version, base), script)
+
+
+def distribution(release: int = 12) -> Base:
+    """A machine with the package's dependencies, and only the distribution's own Python."""
+    if release in UBUNTU and not UBUNTU_MIRROR:
+        stand_in, python = UBUNTU[release]
+        return with_system_python(python, distribution(stand_in))
+    return layer(f"server{release}", debian(release), f"packages {DEPENDENCIES[release]}")
 
 
 def server(release: int = 12) -> Base:
-    """A machine on which the package can be installed."""
-    if release in UBUNTU and not UBUNTU_MIRROR:
-        stand_in, python = UBUNTU[release]
-        script = f"cd /run; python={python}; {PYTHON_PACKAGE} dpkg --install python3.deb"
-        return layer(f"as-ubuntu{release}", with_python(python, server(stand_in)), script)
-    return layer(f"server{release}", debian(release), f"packages {DEPENDENCIES[release]}")
+    """A machine on which the package can be installed. Only Ubuntu 26.04 needs no further Python."""
+    return distribution(release) if release == 26 else with_python("3.15", distribution(release))
 
 
 def with_pip() -> Base:

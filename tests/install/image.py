@@ -8,6 +8,7 @@ from tests.install.bases import ROOT, call
 
 CONTAINERFILE = ROOT / "packaging/containers/Containerfile"
 NAME = "watchword:latest"
+BASE_NAME = "localhost/base"
 
 
 def build(base: str, buildah: Sequence[str], package: Path, file: Path) -> None:
@@ -16,11 +17,16 @@ def build(base: str, buildah: Sequence[str], package: Path, file: Path) -> None:
     call(*buildah, "build", "--isolation=chroot", *options, package.parent)
 
 
-def import_base(buildah: Sequence[str], debian: int = 13) -> str:
-    """Makes a base image of the test machines' Debian, so that no registry is needed. Returns its name."""
+def python_base() -> bases.Base:
+    """Like Python's own image: `python3` is in /usr/local/bin, and its standard library has no byte code."""
+    script = "ln -s python3.15 /usr/local/bin/python3; find /opt/python3.15 -name '*.pyc' -delete"
+    return bases.layer("python-image", bases.server(13), script)
+
+
+def import_base(buildah: Sequence[str], base: bases.Base) -> str:
+    """Makes a base image of a test machine's files, so that no registry is needed. Returns its name."""
     container = call(*buildah, "from", "scratch").strip()
     root = Path(call(*buildah, "mount", container).strip())
-    base = bases.layer("image", bases.server(debian), "packages rclone")
-    bases.run_in(base, "cp -ax /. /run/image", {"/run/image": root})
-    call(*buildah, "commit", "--rm", container, f"localhost/debian:{debian}")
-    return f"localhost/debian:{debian}"
+    bases.run_in(bases.layer("image", base, "packages rclone"), "cp -ax /. /run/image", {"/run/image": root})
+    call(*buildah, "commit", "--rm", container, BASE_NAME)
+    return BASE_NAME

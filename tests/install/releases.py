@@ -17,19 +17,19 @@ COMMITS = {
 }
 
 
-def released_package(version: str) -> Path:
-    """The package as that release's own `make deb` builds it."""
+def released_package(version: str, kind: str = "deb") -> Path:
+    """The package as that release's own `make deb` builds it, or the file of `make archive`."""
 
     def build(folder: Path) -> None:
         with tempfile.TemporaryDirectory() as source:
             bases.call("git", "-C", bases.ROOT, "archive", "--output", f"{source}/.tar", COMMITS[version])
             bases.call("tar", "-C", source, "-xf", f"{source}/.tar")
             has_builder = Path(source, "packaging/builder").exists()  # from 0.9.0 on
-            builder = ("packaging/builder", "deb") if has_builder else ("-m", "tests.install.packages")
+            builder = ("packaging/builder", kind) if has_builder else ("-m", "tests.install.packages")
             options = ("--release=12", "--fast", "--out", folder)
             bases.call("env", "--chdir", source, sys.executable, *builder, *options)
 
-    return next(bases.kept(f"package-{version}-debian12", build).glob(f"watchword_{version}_*.deb"))
+    return next(bases.kept(f"{kind}-{version}", build).glob(f"watchword_{version}_*"))
 
 
 def released_site(

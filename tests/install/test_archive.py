@@ -6,24 +6,31 @@ import pytest
 
 from tests.install import bases, packages
 from tests.install.machines import Lab, Machine
+from tests.install.releases import released_package
 from tests.install.single_node import PYTHON, check_byte_code, check_sign_in, start_node
 from tests.install.terminal import from_manual
+from tests.released.releases import PREVIOUS
 from watchword.version import __version__
 
 SCRIPT = f"sh watchword-{__version__}/install.sh"
 
 
-def install(machine: Machine) -> None:
+def install_archive(machine: Machine, version: str = __version__) -> None:
+    archive = packages.build("archive", "--fast") if version == __version__ else released_package(version, "archive")
+    shutil.copy(archive, machine.path("/root"))
+    machine.run("umask 077; " + from_manual("install.md", "archive").replace("VERSION", version))
+
+
+def install(machine: Machine, version: str = __version__) -> None:
     machine.start()
-    shutil.copy(packages.build("archive", "--fast"), machine.path("/root"))
-    machine.run("umask 077; " + from_manual("install.md", "archive").replace("VERSION", __version__))
+    install_archive(machine, version)
     start_node(machine)
 
 
-@pytest.mark.parametrize("release", bases.UBUNTU)
-def test_the_archive_installs_and_upgrades(lab: Lab, release: int) -> None:
+@pytest.mark.parametrize(("release", "python"), [(24, "3.15"), (26, "3.14")])
+def test_the_archive_installs_and_upgrades(lab: Lab, release: int, python: str) -> None:
     install(machine := lab.new(f"archive{release}", release, bases.server(release)))
-    assert bases.UBUNTU[release][1] in machine.run(f"{PYTHON} --version")
+    assert python in machine.run(f"{PYTHON} --version")
     check_sign_in(machine)
     machine.run(f"{SCRIPT}; watchword restart; {PYTHON} -c 'import audioop, baresip'")
     check_byte_code(machine)
@@ -31,12 +38,23 @@ def test_the_archive_installs_and_upgrades(lab: Lab, release: int) -> None:
     machine.remove()
 
 
+def test_the_previous_release_keeps_its_libraries_until_it_is_restarted(lab: Lab) -> None:
+    install(machine := lab.new("earlier", 2, bases.server()), PREVIOUS)
+    library = machine.run(f"{PYTHON} -c 'import jinja2; print(jinja2.__file__)'").strip()
+    install_archive(machine)
+    machine.run(f"test -f {library}; watchword restart")
+    assert "3.15" in machine.run(f"{PYTHON} --version")
+    check_sign_in(machine)
+    machine.run(f"{SCRIPT}; test ! -e {library}")
+    machine.remove()
+
+
 def test_a_refused_upgrade_changes_nothing_and_the_package_takes_over(lab: Lab) -> None:
-    install(machine := lab.new("refused", 1, bases.with_python("3.15", bases.server())))
-    assert "needs Python 3.11 to 3.14" in machine.attempt(f"PYTHON=/usr/local/python/bin/python3 {SCRIPT}").stderr
+    install(machine := lab.new("refused", 1, bases.with_python("3.14", bases.with_future_python(bases.distribution()))))
+    assert "needs Python 3.14 or 3.15" in machine.attempt(f"PYTHON=/opt/python3.16/bin/python3 {SCRIPT}").stderr
     machine.run("find watchword-*/ -name '*.so' -delete")  # as in the archive for another processor, none can be loaded
     assert "nothing was changed" in machine.attempt(SCRIPT).stderr
-    assert machine.run("ls -A /opt/watchword").split() == [".venv", "units"]
+    assert machine.run("ls -A /opt/watchword").split() == [".venv", "python", "units"]
     check_sign_in(machine)
     assert "has taken over" in machine.install(packages.built())
     check_byte_code(machine)

@@ -172,7 +172,8 @@ class Gateway:
 def containers(lab: Lab) -> Iterator[Containers]:
     made = Containers(lab)
     try:
-        image.build(image.import_base(made.buildah), made.buildah, packages.built(), image.CONTAINERFILE)
+        base = image.import_base(made.buildah, image.python_base())
+        image.build(base, made.buildah, packages.built(), image.CONTAINERFILE)
         made.create_secrets()
         for name in (*SERVICES, "backups"):
             made.new_volume(name)

@@ -21,13 +21,15 @@ while True:
     pathlib.Path(jinja2.__file__).read_bytes()
     time.sleep(0.005)
 """
-# Debian's Python for arm64, which runs in an emulator without a change to the host's kernel.
+# A Python for arm64, which runs in an emulator without a change to the host's kernel.
 EMULATOR = """
-dpkg --add-architecture arm64; packages qemu-user libpython3.13-stdlib:arm64 libexpat1:arm64 libstdc++6:arm64
-cd /run; $apt update; $apt download python3.13-minimal:arm64; dpkg-deb --extract python3*.deb arm64
-cp arm64/usr/bin/python3.13 /usr/bin/python-arm64; rm /usr/bin/python3
-printf '#!/bin/sh\\nexec qemu-aarch64 -0 "$0" /usr/bin/python-arm64 "$@"' >/usr/bin/python3; chmod +x /usr/bin/python3
+dpkg --add-architecture arm64; packages qemu-user libc6:arm64 libstdc++6:arm64
+cd /usr/local/bin; rm python3.14
+printf '#!/bin/sh\\nexec qemu-aarch64 -0 "$0" /opt/python3.14/bin/python3.14 "$@"' >python3.14; chmod +x python3.14
 """
+NODE_PROCESS = "systemctl show -p MainPID watchword"
+CHOOSE_PYTHON = "/opt/watchword/.venv/bin/choose-python"
+NEEDS_PYTHON = "needs Python 3.14 or 3.15"
 
 
 @pytest.fixture(scope="module", params=bases.SUITES)
@@ -59,6 +61,16 @@ def test_a_node_signs_a_user_in(machine: Machine) -> None:
         "enabled",
         "active",
     ]
+
+
+def test_python_trusts_a_ca_that_was_added_to_the_system(machine: Machine) -> None:
+    trusted = machine.run(f"""
+        openssl req -x509 -newkey ed25519 -nodes -subj /CN=Added -keyout /dev/null \\
+            -out /usr/local/share/ca-certificates/added.crt
+        update-ca-certificates
+        {PYTHON} -Ic 'import ssl; print(ssl.create_default_context().get_ca_certs())'
+    """)
+    assert "'Added'" in trusted
 
 
 def test_the_manual_page_has_the_commands(machine: Machine) -> None:
@@ -106,51 +118,111 @@ def test_a_removal_stops_the_node_and_a_new_installation_starts_it(machine: Mach
     check_sign_in(machine)
 
 
-def change_python(lab: Lab, version: str, number: int) -> tuple[Machine, str]:
-    """A machine whose Python was replaced under a running node, and what apt has printed."""
-    machine = lab.new(f"python-{number}", number, bases.with_python(version, bases.server()))
+def change_python(lab: Lab, version: str, number: int, base: bases.Base) -> tuple[Machine, str]:
+    """A machine whose own Python 3.14 was replaced under a running node, and what apt has printed."""
+    machine = lab.new(f"python-{number}", number, bases.with_system_python("3.14", base))
     machine.start()
     machine.install(packages.built())
     start_node(machine)
-    node = machine.run("systemctl show -p MainPID watchword")
+    assert "3.14" in machine.run(f"{PYTHON} --version")
+    node = machine.run(NODE_PROCESS)
     printed = machine.run(
         f"cd /var/tmp; python={version}; {bases.PYTHON_PACKAGE} apt-get install -y ./python3.deb 2>&1"
     )
-    assert machine.run("systemctl show -p MainPID watchword") == node
+    assert machine.run(NODE_PROCESS) == node
     assert machine.run("dpkg-query --show --showformat '${db:Status-Status}' watchword") == "installed"
     return machine, printed
 
 
 def test_a_new_python_gets_its_byte_code_without_a_restart(lab: Lab) -> None:
-    machine, _ = change_python(lab, "3.14", 1)
+    machine, _ = change_python(lab, "3.15", 1, bases.server())
+    assert "3.15" in machine.run(f"{PYTHON} --version")
     check_byte_code(machine)
     machine.run("systemctl restart watchword")
     check_sign_in(machine)
     machine.remove()
 
 
-def test_a_python_that_is_too_new_is_explained_and_keeps_the_package(lab: Lab) -> None:
-    machine, printed = change_python(lab, "3.15", 2)
+def test_a_python_that_is_too_new_or_missing_is_explained_and_keeps_the_package(lab: Lab) -> None:
+    machine, printed = change_python(lab, "3.16", 2, bases.with_future_python(bases.distribution()))
+    assert NEEDS_PYTHON in printed
     done = machine.attempt("watchword status")
-    assert (done.returncode, "can't run with Python 3.15" in done.stderr) == (2, True)
-    assert done.stderr in printed.replace("\n\n", "\n")
+    assert (done.returncode, "can't run with Python 3.16" in done.stderr) == (2, True)
+    done = machine.attempt("rm /usr/bin/python3; watchword status")
+    assert (done.returncode, "/usr/bin/python3, is missing" in done.stderr) == (2, True)
+    assert CHOOSE_PYTHON in done.stderr
+    machine.run(f"ln -s /opt/python3.14/bin/python3.14 /usr/local/bin; {CHOOSE_PYTHON}; watchword restart")
+    check_byte_code(machine)
+    check_sign_in(machine)
     machine.remove()
 
 
-def test_running_programs_keep_their_files_from_the_previous_release_and_back(lab: Lab) -> None:
-    machine = lab.new("earlier", 112, bases.server(12))
+def test_the_choice_of_python_survives_an_upgrade(lab: Lab) -> None:
+    machine = lab.new("choice", 3, bases.with_python("3.14", bases.server()))
+    machine.start()
+    machine.install(packages.built())
+    assert "3.15" in machine.run(f"{PYTHON} --version")
+    assert "/usr/bin/python3 is not suitable" in machine.attempt(f"{CHOOSE_PYTHON} /usr/bin/python3").stderr
+    machine.run(f"{CHOOSE_PYTHON} /usr/local/bin/python3.14; dpkg --install /var/tmp/{packages.built().name}")
+    assert "3.14" in machine.run(f"{PYTHON} --version")
+    check_byte_code(machine)
+    machine.remove()
+
+
+def start_previous_release(lab: Lab, number: int, base: bases.Base) -> Machine:
+    machine = lab.new(f"earlier-{number}", number, base)
     earlier = released_package(PREVIOUS)
     machine.start()
     machine.install(earlier, packages.voice(earlier))
     start_node(machine)
     check_sign_in(machine)
+    return machine
+
+
+def test_without_a_python_for_services_an_upgrade_is_refused_and_changes_nothing(lab: Lab) -> None:
+    machine = start_previous_release(lab, 4, bases.server())
+    node = machine.run(NODE_PROCESS)
+    for package in (packages.built(), packages.voice(packages.built())):
+        shutil.copy(package, machine.path("/srv"))
+    unusable = {
+        "only root may run it": "chmod 700 /opt/python3.15",
+        "it is in a home directory": "chmod 755 /opt/python3.15; mv /opt/python3.15 /home; ln -s /home/python3.15 /opt",
+        "there is none": "rm /usr/local/bin/python3.15",
+    }
+    for reason, change in unusable.items():
+        machine.run(change)
+        done = machine.attempt("apt-get install -y /srv/*.deb 2>&1")
+        assert (done.returncode, NEEDS_PYTHON in done.stdout) == (100, True), (reason, done.stdout)
+        states = machine.run("dpkg-query --show --showformat '${Version} ${db:Status-Status}\\n' 'watchword*'")
+        assert states.splitlines() == [f"{PREVIOUS}-1 installed"] * 2, done.stdout
+    assert machine.run(NODE_PROCESS) == node
+    assert machine.run("dpkg --verify watchword watchword-voice; ls -A /opt/watchword") == ".venv\n"
+    check_byte_code(machine)
+    check_sign_in(machine)
+    machine.remove()
+
+
+@pytest.mark.parametrize("python", ["3.14", "3.15"])
+def test_running_programs_keep_their_files_from_the_previous_release_and_back(lab: Lab, python: str) -> None:
+    """The previous release has no libraries for 3.15, so the manual stops all programs before it goes back."""
+    machine = start_previous_release(lab, int(python[2:]) + 100, bases.with_python(python, bases.distribution()))
     machine.run(f"{PROFILE}; watchword settings set version_rise_held on")
     machine.write("/srv/reader.py", READER)
-    machine.run(f"systemd-run --unit reader {PYTHON} /srv/reader.py")
+    # With this name, `watchword restart` restarts it, unless it has failed.
+    reader = "watchword-web-reader"
+    start_reader = f"systemd-run --unit {reader} {PYTHON} /srv/reader.py"
+    machine.run(start_reader)
+    earlier = released_package(PREVIOUS)
     for package in (packages.built(), earlier):
+        must_stop = (python, package) == ("3.15", earlier)
+        if must_stop:
+            machine.run(f"systemctl stop watchword {reader}")
         printed = machine.install(package, packages.voice(package))
+        if must_stop:
+            machine.run(f"systemctl start watchword; {start_reader}")
         assert not re.search("warning|did not finish", printed.replace("warning: downgrading", "")), printed
-        assert machine.run("dpkg --verify watchword watchword-voice; systemctl is-active reader") == "active\n"
+        assert machine.run(f"dpkg --verify watchword watchword-voice; systemctl is-active {reader}") == "active\n"
+        assert "Error" not in machine.run(f"journalctl -u {reader}")
         check_byte_code(machine)
         check_sign_in(machine)
     machine.remove()
@@ -158,7 +230,8 @@ def test_running_programs_keep_their_files_from_the_previous_release_and_back(la
 
 def test_the_package_for_arm64_signs_a_user_in(lab: Lab) -> None:
     """The rest of the machine is x86-64, and the unit's sandbox would stop the emulator."""
-    machine = lab.new("arm64", 64, bases.layer("emulator", bases.server(13), EMULATOR))
+    base = bases.with_python("3.14", bases.distribution(13), "linux-aarch64")
+    machine = lab.new("arm64", 64, bases.layer("emulator", base, EMULATOR))
     machine.start()
     package = packages.build("deb", "--fast", "--arch=arm64")
     for each in (package, packages.voice(package)):

@@ -16,7 +16,7 @@ merge = runpy.run_path(str(ROOT / "packaging/builder/tree.py"))["merge"]
 
 def make_trees(root: Path, files: dict[str, str]) -> dict[str, Path]:
     """`{}` in a name or a text stands for the version of Python."""
-    folders = {python: root / python for python in ("3.11", "3.14")}
+    folders = {python: root / python for python in ("3.14", "3.15")}
     for python, folder in folders.items():
         for name, text in files.items():
             (folder / name).parent.mkdir(parents=True, exist_ok=True)
@@ -26,12 +26,12 @@ def make_trees(root: Path, files: dict[str, str]) -> dict[str, Path]:
 
 def test_equal_files_are_stored_once(tmp_path: Path) -> None:
     merge(make_trees(tmp_path, {"a/code.py": "pass", "a/fast.{}.so": "{}", "a-1.dist-info/WHEEL": "{}"}))
-    assert (tmp_path / "3.14/a/code.py").samefile(tmp_path / "3.11/a/code.py")
+    assert (tmp_path / "3.15/a/code.py").samefile(tmp_path / "3.14/a/code.py")
     assert {(tmp_path / "3.14" / each).read_text() for each in ("a/fast.3.14.so", "a-1.dist-info/WHEEL")} == {"3.14"}
 
 
 def test_a_conflict_fails_the_build(tmp_path: Path) -> None:
-    with pytest.raises(SystemExit, match=r"a/code\.py differs between Python 3\.11 and 3\.14"):
+    with pytest.raises(SystemExit, match=r"a/code\.py differs between Python 3\.14 and 3\.15"):
         merge(make_trees(tmp_path, {"a/code.py": "{}"}))
 
 

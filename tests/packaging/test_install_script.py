@@ -12,10 +12,14 @@ from tests.support.packaging.environments import ROOT
 STUBS = {
     "id": '[ "$1" != -u ] || echo 0',
     "install": 'for each; do case $each in /*) mkdir -p "$each" ;; esac; done',
-    "python3": '[ "$2" != venv ] || { mkdir -p "$3/bin" && cd "${0%/*}" && cp pip watchword "$3/bin"; }',
-    "pip": 'echo "$*" >>"$0.log"; [ "$1" != --version ] || echo "pip 23.0 (python 3.11)"',
+    "setpriv": 'shift 3; exec "$@"',
+    "python3": """case $2 in
+        venv) mkdir -p "$3/bin" "$3/lib/python3.15/site-packages" && ln -s "$0" "$3/bin/python" &&
+            cd "$(dirname "$(realpath "$0")")" && cp pip watchword "$3/bin" ;;
+        *lib/python*) echo lib/python3.15 ;;
+    esac""",
+    "pip": 'echo "$*" >>"$0.log"',
     "watchword": "echo 1.2.3",
-    "gcc": "",
 }
 
 
@@ -23,16 +27,17 @@ class Machine:
     def __init__(self, directory: Path) -> None:
         self.root = directory / "root"
         release, self.bin = directory / "release" / "packaging", directory / "bin"
-        for each in (release, self.bin, self.root / "usr" / "include" / "sasl"):
+        for each in (release / "libexec", self.bin, self.root / "usr/bin", self.root / "usr/local/bin"):
             each.mkdir(parents=True)
-        for header in ("ldap.h", "sasl/sasl.h"):
-            (self.root / "usr" / "include" / header).touch()
         for name, text in STUBS.items():
             (self.bin / name).write_text(f"#!/bin/sh\n{text}\n")
             (self.bin / name).chmod(0o755)
-        text = (ROOT / "packaging" / "install.sh").read_text()
+        self.python = self.root / "usr/bin/python3"
+        self.python.symlink_to(self.bin / "python3")
+        for name in ("install.sh", "libexec/python.sh", "sitecustomize.py"):
+            text = (ROOT / "packaging" / name).read_text()
+            (release / name).write_text(re.sub(r"(?<![\w.$}])/(?=(opt|usr|var|etc|run)/)", f"{self.root}/", text))
         self._script = release / "install.sh"
-        self._script.write_text(re.sub(r"(?<![\w.$}])/(?=(opt|usr|var|etc|run)/)", f"{self.root}/", text))
         (release.parent / "requirements-dev.txt").symlink_to(ROOT / "requirements-dev.txt")
         self.unit = release / "watchword.service"
         self.unit.write_text("[Service]\n")
@@ -99,10 +104,17 @@ def test_other_users_can_run_the_program_whatever_the_umask(machine: Machine) ->
 
 
 def test_a_newer_python_is_found_beside_an_old_one(machine: Machine) -> None:
-    suitable = (machine.bin / "python3").rename(machine.bin / "suitable")
-    for name in ("python3", *(f"python3.{minor}" for minor in range(11, 21))):
-        (machine.bin / name).symlink_to("/bin/false")
-    assert "dnf install python3.12" in machine.install(code=1)
+    machine.python.unlink()
+    machine.python.symlink_to("/bin/false")
+    assert "needs Python 3.14 or 3.15" in machine.install(code=1)
     assert not machine.pip.exists()
-    suitable.replace(machine.bin / "python3.12")
+    (machine.root / "usr/local/bin/python3.14").symlink_to(machine.bin / "python3")
     assert machine.install().endswith("done: 1.2.3\n")
+
+
+def test_an_upgrade_keeps_the_chosen_python(machine: Machine) -> None:
+    chosen = machine.python.rename(machine.root / "usr/local/bin/python3.14")
+    machine.install()
+    machine.python.symlink_to(machine.bin / "python3")
+    machine.install()
+    assert (machine.root / "opt/watchword/python").readlink() == chosen

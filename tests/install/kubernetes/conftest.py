@@ -17,11 +17,11 @@ from tests.released.releases import PREVIOUS
 from tests.support.debian_packages import program
 
 
-def save_image(folder, tag, debian, package, containerfile):
+def save_image(folder, tag, base, package, containerfile):
     with tempfile.TemporaryDirectory() as scratch:
         buildah = [program("buildah", "buildah"), f"--root={scratch}/storage", f"--runroot={scratch}/run"]
         buildah += ["--storage-driver=overlay", "--storage-opt=overlay.skip_mount_home=true"]
-        image.build(image.import_base(buildah, debian), buildah, package, containerfile)
+        image.build(image.import_base(buildah, base), buildah, package, containerfile)
         call(*buildah, "push", image.NAME, f"docker-archive:{folder}/image.tar:watchword:{tag}")
 
 
@@ -29,7 +29,7 @@ def released_image(version):
     def save(folder):
         file = folder / "Containerfile"
         file.write_text(call("git", "-C", ROOT, "show", f"{COMMITS[version]}:packaging/containers/Containerfile"))
-        save_image(folder, version, 12, released_package(version), file)
+        save_image(folder, version, bases.distribution(12), released_package(version), file)
 
     return bases.kept(f"image-{version}", save) / "image.tar"
 
@@ -45,7 +45,7 @@ def kubernetes(tmp_path_factory):
     for name, package in (("ip", "iproute2"), ("iptables", "iptables"), ("pgrep", "procps")):
         program(name, package)
     lab, new = bases.kept("kubernetes-1.34", lambda it: cluster(it, "fetch")), tmp_path_factory.mktemp("image")
-    save_image(new, "new", 13, packages.built(), image.CONTAINERFILE)
+    save_image(new, "new", image.python_base(), packages.built(), image.CONTAINERFILE)
     if (lab / "state").exists():
         cluster(lab, "down")
     try:

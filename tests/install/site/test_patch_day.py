@@ -44,7 +44,7 @@ def update_programs(machine: Machine) -> str:
     """Replaces the programs of all services, as an update does. Then apt installs a package, and runs its hooks."""
     package = "Package: update\\nVersion: 1\\nArchitecture: all\\nMaintainer: none\\nDescription: none\\n"
     return machine.run(
-        'for each in $(realpath /usr/bin/python3 /usr/sbin/{haproxy,keepalived}); do cp -p "$each" "$each.new"; '
+        'for each in $(realpath /opt/watchword/python /usr/sbin/{haproxy,keepalived}); do cp -p "$each" "$each.new"; '
         'mv "$each.new" "$each"; done; cd /var/tmp; mkdir -p update/DEBIAN; '
         f'printf "{package}" >update/DEBIAN/control; '
         "dpkg-deb --build update; apt-get install --reinstall -y ./update.deb 2>&1"

@@ -36,15 +36,17 @@ def test_the_site_takes_the_package_and_can_go_back_while_the_version_is_held(co
         first.run("watchword settings set version_rise_held on")
         for machine in site.machines:
             assert "did not finish" not in machine.install(package)
-        first.run("systemctl stop watchword")
+        first.run(from_manual("upgrade.md", "back-stop"))
         first.install(released_package(PREVIOUS))
-        first.run("systemctl start watchword")
+        first.run(from_manual("upgrade.md", "back-start"))
         wait_for(lambda: "3 of 3 nodes" in site.status(), "the node of the previous release")
         assert PREVIOUS in first.run("watchword --version")
         assert "did not finish" not in first.install(package)
         first.run("watchword settings set version_rise_held off")
         site.settle(3)
     assert site.status().count(__version__) >= 3
+    for machine in site.machines:
+        assert machine.run("ls -A /opt/watchword").split() == [".venv", "python"]
 
 
 def upgrade_system(machine: Machine) -> None:
@@ -52,7 +54,8 @@ def upgrade_system(machine: Machine) -> None:
     machine.run(from_manual("machines.md", "system-drain"))
     machine.run("sed -i s/bookworm/trixie/ /etc/apt/sources.list")
     machine.run(f"export DEBIAN_FRONTEND=noninteractive; {from_manual('machines.md', 'system-upgrade')}", seconds=1800)
-    assert "3.13" in machine.run(f"{PYTHON} --version")
+    assert "3.13" in machine.run("/usr/bin/python3 --version")
+    assert "3.15" in machine.run(f"{PYTHON} --version")
     assert machine.run(PROCESSES) == processes, machine.journal()
     check_byte_code(machine)
     machine.run(f"systemd-run sh -c '{from_manual('machines.md', 'drain')}'")

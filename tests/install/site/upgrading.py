@@ -10,11 +10,11 @@ from tests.install.site.company import Company
 from watchword.version import __version__
 
 
-def check_restart(machine: Machine, since_s: float) -> None:
+def check_restart(machine: Machine, since_s: float, restarts: int = 1) -> None:
     """HAProxy must never run without the sign-in page, even for a moment that no sign-in happens to meet."""
     journal = machine.run(f"journalctl -u 'watchword*' --since @{int(since_s)}")
     steps = re.findall(r"(?:Stopped|Starting) watchword-haproxy|(?:Stopping|Started) watchword-service@saml", journal)
-    assert [each.split()[0] for each in steps] == ["Stopped", "Stopping", "Started", "Starting"], steps
+    assert [each.split()[0] for each in steps] == ["Stopped", "Stopping", "Started", "Starting"] * restarts, steps
     assert "service_ended" not in journal
 
 
@@ -36,7 +36,7 @@ def upgrade(company: Company, after_each_step: Callable[[], None] = lambda: None
             printed = machine.install(package)
             assert "did not finish" not in printed, printed
             more_sign_ins()
-            check_restart(machine, began_s)
+            check_restart(machine, began_s, restarts=2)  # Python changes
         first.run("watchword settings set version_rise_held off")
         site.settle(3)
         more_sign_ins()
