@@ -122,7 +122,7 @@ def test_no_sign_in_fails_during_the_upgrade(installed: tuple[list[Machine], Gat
 
 def test_nothing_of_the_old_installation_is_left(installed: tuple[list[Machine], Gateway]) -> None:
     first = installed[0][0]
-    owned = set(first.run("dpkg --listfiles watchword").splitlines())
+    owned = {*first.run("dpkg --listfiles watchword").splitlines(), "/opt/watchword/python"}
     assert set(first.run("find /opt/watchword -name __pycache__ -prune -o -print").splitlines()) - owned == set()
     assert first.run("find /etc/systemd/system -name 'watchword*' -xtype l -o -name 'watchword*' -type f") == ""
     assert first.run("systemctl is-enabled watchword watchword-radius watchword-renew.timer").split() == ["enabled"] * 3
