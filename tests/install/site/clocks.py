@@ -11,6 +11,7 @@ from pathlib import Path
 from tests.install.bases import call
 from tests.install.machines import Lab, Machine
 from tests.support.debian_packages import program
+from tests.support.end_to_end.fake_time import SEMAPHORE_DEADLINES
 
 LIBRARY = "/usr/local/lib/wrong_clock.so"
 STATE = "etc/wrong-clock"
@@ -56,7 +57,7 @@ WantedBy=multi-user.target
 def install(machine: Machine) -> None:
     """It takes effect with the next boot."""
     source = Path(__file__).with_name("wrong_clock.c")
-    call(program("gcc", "gcc"), "-shared", "-fPIC", "-O2", "-o", machine.path(LIBRARY), source)
+    call(program("gcc", "gcc"), "-shared", "-fPIC", "-O2", "-o", machine.path(LIBRARY), source, SEMAPHORE_DEADLINES)
     for path, text in FILES.items():
         machine.write(path, text)
     machine.run(f"head -c 16 /dev/zero >/{STATE}; systemctl enable time-service no-container")

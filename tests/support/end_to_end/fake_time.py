@@ -18,6 +18,7 @@ from tests.support.kept_files import kept_path
 from tests.warm_start import ADDRESS, LIKE, likeness
 
 ROOT = Path(__file__).resolve().parents[3]
+SEMAPHORE_DEADLINES = Path(__file__).with_name("semaphore_deadlines.c")
 
 
 def faketime(offset: str) -> dict[str, str]:
@@ -34,7 +35,7 @@ def faketime(offset: str) -> dict[str, str]:
 
 def _build_semaphore_deadlines() -> Path:
     packages("gcc", "libc6-dev")
-    source = Path(__file__).with_name("semaphore_deadlines.c")
+    source = SEMAPHORE_DEADLINES
     library = kept_path(f"{source.stem}-{sha256(source.read_bytes()).hexdigest()[:8]}.so")
     if not library.exists():
         unfinished = library.with_suffix(f".{os.getpid()}")
