@@ -84,6 +84,8 @@ class DevelopmentCompany(DevelopmentProgram):
         for sample in SAMPLES if self.is_demo else ():
             logout = f"http://{self.place.layout.demo}{sample.logout}"
             own = tables["applications"][sample.key]
+            if own.get("first_factor") != "directory":
+                continue  # as in a folder of 0.3.0; such an application can't have single sign-on
             own.update({"single_sign_on": True, "backchannel_logout_uri": logout} | own)
             own.setdefault("post_logout_redirect_uris", [f"http://{self.place.layout.demo}{sample.signed_out}"])
         text = texts.with_tables(present.file.decode(errors="replace"), tables)

@@ -84,7 +84,7 @@ def test_a_restore_to_an_earlier_time_gets_the_present_certificate(tmp_path: Pat
         mount(pods.tls, authority.leaf(host=HOST))
         wait_for(lambda: versions(pods) == [2, 2], "the renewal")
         pods.ask("leave", "--force", "--yes")
-        pods.ask("restore", tmp_path / "earlier", "--only-this-source")
+        pods.ask("restore", tmp_path / "earlier", "--only-this-source", "--undo-revocations-by", "all")
         wait_for(lambda: pods.processes[0].output.count("web_certificate_stored") == 3, "the pair to be stored again")
         assert versions(pods) == [2, 2]
 
