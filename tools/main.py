@@ -280,11 +280,11 @@ def too_many_arguments(context: Any) -> str:
     """Describe the arguments that a command accepts, such as "`user add` takes one USER"."""
     if context is None:
         return "there are more arguments than the command takes"
-    names = list_argument_names(context.command)
+    names = [re.sub(r"[][]", "", name) for name in list_argument_names(context.command)]
     taken = f"only {' and '.join(names)}" if len(names) > 1 else f"one {names[0]}" if names else "no arguments"
     quoted = (
         "passcode"
-        if {"[PASSCODE]", "CODE", "CODE2"}.intersection(names)
+        if {"PASSCODE", "CODE", "CODE2"}.intersection(names)
         else "name or value"
         if "USER" in names
         else ""
