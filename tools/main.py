@@ -283,11 +283,7 @@ def too_many_arguments(context: Any) -> str:
     names = [re.sub(r"[][]", "", name) for name in list_argument_names(context.command)]
     taken = f"only {' and '.join(names)}" if len(names) > 1 else f"one {names[0]}" if names else "no arguments"
     quoted = (
-        "passcode"
-        if {"PASSCODE", "CODE", "CODE2"}.intersection(names)
-        else "name or value"
-        if "USER" in names
-        else ""
+        "passcode" if {"PASSCODE", "CODE", "CODE2"}.intersection(names) else "name or value" if "USER" in names else ""
     )
     hint = f" (a {quoted} with spaces needs quotes)" if quoted else ""
     return f"`{context.command_path.removeprefix('watchword ')}` takes {taken}{hint}"
