@@ -59,7 +59,8 @@ def test_no_name_becomes_a_header(subject: str, plain: str, to: str) -> None:
     if address is None:
         return
     text = Text(" ".join(subject.split()), plain, f"<p>{plain}</p>")
-    sent = compose(text, address, HEAD, message_id("ab" * 16, "cd" * 16), 1_800_000_000_000).as_bytes()
+    policy = email.policy.SMTP if address.addr_spec.isascii() else email.policy.SMTPUTF8  # as in the delivery
+    sent = compose(text, address, HEAD, message_id("ab" * 16, "cd" * 16), 1_800_000_000_000).as_bytes(policy=policy)
     read = message_from_bytes(sent, policy=email.policy.default)
     assert sorted(read.keys()) == sorted(HEADERS)
     assert len(read["To"].addresses) == 1
