@@ -37,7 +37,6 @@ from cluster.services.users.identities import IdentityAdministration
 from cluster.services.users.unbound_users import UnboundUsers
 from cluster.services.views import add_user_status, attempt_message, token_message, user_message
 from cluster.state.owned.commands import EraseOwnedUser
-from cluster.state.settings.records import Rules
 from cluster.state.sign_in import reads as sign_in_reads
 from cluster.state.sign_in.attempts import locked_anywhere_until_ms
 from cluster.state.tokens import commands as token_commands
@@ -217,8 +216,7 @@ class AdministrationService(
             # The codes were not found. Say so more exactly if the token has used them up by running ahead.
             state = self._gateway.state
             token = state.read(TOKENS, command.token_id.encode())
-            rules = Rules.from_settings(state.settings)
-            if token and (until_ms := used_up_until_ms(token, state.position.stamp_ms, rules)):
+            if token and (until_ms := used_up_until_ms(token, state.position.stamp_ms, state.rules)):
                 until = datetime.fromtimestamp(until_ms // 1000, UTC)
                 raise CallError(ErrorKind.USED_UP_CODES, f"{until:%Y-%m-%d %H:%M:%S} UTC") from None
             raise

@@ -256,6 +256,11 @@ class State:
         return self._settings
 
     @property
+    def rules(self) -> Rules:
+        """The settings in the form that `factors` takes."""
+        return self._rules
+
+    @property
     def identity(self) -> ClusterIdentity:
         return self._identity
 

@@ -12,6 +12,7 @@ from cluster.state.sign_in.commands import IssueBypass, Verify, VerifyWithoutPas
 from cluster.state.staff.commands import ApproveDevices, OpenConsoleByCode, SetUserRole
 from cluster.state.tokens.commands import DeleteToken, DisableToken, ReportLost
 from cluster.state.users.commands import UnlockUser
+from cluster.state.users.reads import get_user
 from cluster.state.users.records import Method
 from factors import recovery
 from factors.challenge import Outcome
@@ -56,6 +57,14 @@ def test_each_lock_from_the_third_on_is_twice_as_long(site):
         site.guess(5)
         minutes.append(15 + (attempts.locked_until_ms(reloaded(site.state), b"anna", 0) - site.now_ms) // MINUTE_MS)
     assert minutes == [15, 15, 30, 60, 120, 240]
+
+
+def test_a_user_is_shown_as_locked_when_only_the_long_lock_is_left(site):
+    site.guess(20)
+    site.ok(IssueBypass("anna", 600, "ticket"), generated=bytes(16) + recovery.fingerprint("ABCD2345", bytes(16)))
+    assert site.enter("ABCD2345") is Reason.ACCEPTED
+    user = get_user(site.state, "anna", site.now_ms)
+    assert (user.failures, user.locked) == (0, True)
 
 
 def test_other_methods_work_and_clear_only_the_short_count(site):

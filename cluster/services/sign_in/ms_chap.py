@@ -10,7 +10,6 @@ from hashlib import blake2b
 from typing import Final
 
 from cluster.state.apply import State
-from cluster.state.settings.records import Rules
 from cluster.state.sign_in.authentication import NO_TOKEN
 from cluster.state.tokens.code_search import codes_around
 from cluster.state.tokens.records import TOKENS, TokenStatus
@@ -26,7 +25,7 @@ def list_candidate_codes(state: State, user_id: str) -> list[str]:
     Disabled tokens are searched too, so that apply can distinguish their correct codes from wrong ones.
     """
     user = state.read(USERS, user_id.encode())
-    rules = Rules.from_settings(state.settings)
+    rules = state.rules
     token_ids = user.token_ids if user else ()
     tokens = [state.read(TOKENS, token_id.encode()) for token_id in token_ids]
     searched = [token for token in tokens if token is not None and token.type.has_codes and token.status in _SEARCHED]

@@ -19,10 +19,12 @@ from cluster.state.sign_in.records import (
     ATTEMPTS_KEPT,
     CONSOLE_FAILURES,
     FAILURES_WITHOUT_PASSWORD,
+    LOCKOUTS,
     MAIN_FAILURES,
     OTHER_LOCKOUTS,
     PAGE_FACTORS,
     PAGE_FACTORS_KEPT,
+    STREAKS,
     Attempt,
     Failures,
 )
@@ -56,6 +58,11 @@ def lockout_of(reads: Reads, key: bytes, lockout_table: Table[Failures] = MAIN_F
     """Return the user's lockout state. `lockout_table` selects one of the lockouts."""
     failures = reads.read(lockout_table, key)
     return CLEAR if failures is None else Lockout(*astuple(failures))
+
+
+def has_failures(reads: Reads, key: bytes) -> bool:
+    """Whether any failure or lock of the user is stored, even an expired one."""
+    return any(reads.read_packed(table, key) is not None for table in (*LOCKOUTS, STREAKS))
 
 
 def choose_lockout_without_password(reads: Reads, command: Verify | PinCommand) -> Table[Failures]:

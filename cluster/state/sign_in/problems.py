@@ -219,7 +219,7 @@ def explain(
         state.read(USER_DETAILS, key) or NOBODY,
         tuple((token_id, token) for token_id, token in tokens if token is not None),
         tuple(reversed(stored_attempts)),
-        Rules.from_settings(state.settings),
+        state.rules,
         now_ms,
         country_of,
     )

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, NamedTuple
 
 from cluster.state.apply import State
 from cluster.state.core import owned_names
@@ -10,17 +10,16 @@ from cluster.state.core.context import Reads
 from cluster.state.core.records import Role
 from cluster.state.rules.known_groups import account_of
 from cluster.state.sessions import second_proof
-from cluster.state.settings.records import Rules
 from cluster.state.sign_in import working_factors
-from cluster.state.sign_in.attempts import locked_until_ms, other_lockouts_end_ms
+from cluster.state.sign_in.attempts import has_failures, locked_until_ms, lockout_of, other_lockouts_end_ms
 from cluster.state.sign_in.authentication import is_pin_due
-from cluster.state.sign_in.records import BYPASSES, MAIN_FAILURES, PINS, RECOVERY_CODES
+from cluster.state.sign_in.records import BYPASSES, PINS, RECOVERY_CODES
 from cluster.state.staff.records import STAFF
 from cluster.state.users import owned_users, standing, watched_accounts
 from cluster.state.users.fields import FOREIGN, POSSIBLY
 from cluster.state.users.records import NOBODY, USER_DETAILS, USERS, User, UserDetails
 from cluster.state.users.resolver import bound_account
-from factors.lockout import Lockout, drop_expired
+from factors.lockout import drop_expired
 
 # These keep a page under 3 ms: the number of users returned, and the number compared with the filter.
 USERS_SHOWN_MAX: Final = 25
@@ -121,11 +120,9 @@ def user_count(state: State) -> int:
 
 
 def _user_view(state: State, user_id: str, user: User, now_ms: int) -> UserView:
-    failures = state.read(MAIN_FAILURES, user_id.encode())
-    lockout = Lockout() if failures is None else Lockout(failures.failures_ms, failures.locked_until_ms)
     now_ms = max(now_ms, state.position.stamp_ms)
-    left = drop_expired(lockout, now_ms, Rules.from_settings(state.settings).lockout)
     key = user_id.encode()
+    locks = _read_locks(state, key, now_ms)
     pin = state.read(PINS, key)
     codes = state.read(RECOVERY_CODES, key)
     bypass = state.read(BYPASSES, key)
@@ -133,8 +130,8 @@ def _user_view(state: State, user_id: str, user: User, now_ms: int) -> UserView:
         user_id,
         user.enabled,
         user.created_ms,
-        locked_until_ms(state, key, now_ms),
-        len(left.failures_ms),
+        locks.main_until_ms,
+        locks.failures,
         len(user.token_ids),
         None if pin is None else pin.changed_ms,
         pin is not None and is_pin_due(pin, now_ms, state.settings.pin_max_age_ms),
@@ -142,8 +139,22 @@ def _user_view(state: State, user_id: str, user: User, now_ms: int) -> UserView:
         bypass.expires_ms if bypass is not None and now_ms < bypass.expires_ms else 0,
         state.read(USER_DETAILS, key) or NOBODY,
         working_factors.has_enrolled(state, key),
-        other_lockouts_end_ms(state, key, now_ms),
+        locks.others_until_ms,
     )
+
+
+class _Locks(NamedTuple):
+    failures: int = 0
+    main_until_ms: int = 0
+    others_until_ms: int = 0
+
+
+def _read_locks(state: State, key: bytes, now_ms: int) -> _Locks:
+    if not has_failures(state, key):  # true for most users of a long list
+        return _Locks()
+    counting = drop_expired(lockout_of(state, key), now_ms, state.rules.lockout)
+    main_until_ms = locked_until_ms(state, key, now_ms)
+    return _Locks(len(counting.failures_ms), main_until_ms, other_lockouts_end_ms(state, key, now_ms))
 
 
 def has_details(state: State) -> bool:
