@@ -32,6 +32,7 @@ DOWN_FRESH_S: Final = 120.0  # without a further failure in this time, it is not
 SLOW: Final = "it answers slowly"
 _NOT_DOWN: Final = (-math.inf, -math.inf)
 NO_PROXY: Final = "none"
+CHECK_CIPHERS: Final = "check that it offers TLS 1.3, or TLS 1.2 with ECDHE and AES-GCM"
 # Empty: follow HTTPS_PROXY and NO_PROXY. "none": connect directly. Otherwise the URL of the proxy for all requests.
 Proxy = Annotated[str, Meta(pattern=r"^(none|https?://[A-Za-z0-9._:\[\]-]{1,253}/?)?$")]
 TimeoutS = Annotated[float, Meta(ge=1, le=600)]
@@ -377,6 +378,12 @@ def retry_after_s(headers: Mapping[str, str], now_s: float, default_s: float = 0
     return default_s
 
 
+def is_handshake_refused(error: BaseException | None) -> bool:
+    """Whether the server has sent an alert that usually means no common cipher suite (RFC 8446, section 4.1.1)."""
+    reason = getattr(error, "reason", None) or ""
+    return isinstance(error, ssl.SSLError) and reason.endswith(("_HANDSHAKE_FAILURE", "_INSUFFICIENT_SECURITY"))
+
+
 def problem_of(error: BaseException) -> str:
     """Describe a failed connection for operators, without the URL or anything else that was sent."""
     cause: BaseException | None = error
@@ -385,6 +392,8 @@ def problem_of(error: BaseException) -> str:
             return str(cause)
         if isinstance(cause, ssl.SSLCertVerificationError):
             return f"its certificate is not trusted ({getattr(cause, 'verify_message', 'check ca_file')})"
+        if is_handshake_refused(cause):
+            return f"it refused the TLS handshake; {CHECK_CIPHERS}"
         if problem := next((words for kinds, words in _PROBLEMS if isinstance(cause, kinds)), ""):
             return problem
         if isinstance(cause, socket.gaierror) and not str(cause.strerror).startswith("DNS"):

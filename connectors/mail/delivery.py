@@ -37,7 +37,7 @@ from connectors.mail.refusals import (
     login_advice,
     takes_no_passwords,
 )
-from connectors.outgoing import open_socket, problem_of
+from connectors.outgoing import CHECK_CIPHERS, is_handshake_refused, open_socket, problem_of
 
 HEADER_CHARACTERS_MAX: Final = 120
 AUTHENTICATION_REQUIRED: Final = 530  # RFC 4954, section 6
@@ -224,6 +224,8 @@ def _server_error(error: Exception, server: str, *, with_token: bool = False) ->
             f"{server} has no trusted certificate for this name",
             advice="correct server.host, or name the file with its CA certificate in server.ca_file",
         )
+    if is_handshake_refused(error) or is_handshake_refused(error.__cause__):
+        return MailServerUnavailable(f"{server} refused the TLS handshake", advice=CHECK_CIPHERS)
     if isinstance(error, OSError):
         return MailServerUnavailable(f"{server} does not answer: {_code_of(error)}")
     return NoTls(f"{server} offers no TLS, or no supported mechanism for passwords", advice="correct server.tls")

@@ -8,7 +8,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Final, NoReturn
 
-from connectors.outgoing import Failover, NoServerAnswered, ServerFailed, problem_of
+from connectors.outgoing import Failover, NoServerAnswered, ServerFailed, is_handshake_refused, problem_of
 from connectors.sms import pdus
 from connectors.sms.pdus import Command, Message, Pdu, Status
 
@@ -140,7 +140,8 @@ async def _connect(
             await writer.start_tls(tls, server_hostname=host.name)
     except BaseException as error:
         writer.transport.abort()
-        if isinstance(error, OSError) and not isinstance(error, ssl.SSLCertVerificationError):
+        speaks_tls = isinstance(error, ssl.SSLCertVerificationError) or is_handshake_refused(error)
+        if isinstance(error, OSError) and not speaks_tls:
             raise ServerFailed(f"the TLS handshake failed; {WITHOUT_TLS}") from error
         raise
     return reader, writer
