@@ -11,9 +11,10 @@ from pathlib import Path
 
 import pyotp
 
-from tests.released.releases import DELETED_SECRET, HERE, PIN, PORT, PRINTED, RESTORABLE_SECRET, TOTP_SECRET
+from tests.released.releases import DELETED_SECRET, HERE, OWN_USER, PIN, PORT, PRINTED, RESTORABLE_SECRET, TOTP_SECRET
 from tests.support.end_to_end.running import COMMAND, SECRET, WAIT_S, Process, code
 from tests.support.packaging.environments import repository, wheel
+from watchword import TOKEN_TYPE_TOTP
 from watchword.client import Client
 from watchword.profile import load_profile
 from watchword.version import __version__
@@ -51,6 +52,17 @@ def pack_cluster(to: Path, directory: Path) -> None:
             path.write_text(path.read_text().replace(str(directory), "@DIR@"))
     with tarfile.open(to, "w:gz") as archive:
         archive.add(directory, ".", filter=lambda it: None if Path(it.name).name in {"log", "pid"} else it)
+
+
+async def enroll_own_user(directory: Path) -> None:
+    """As the manual's programs do. The first recovery code is then used."""
+    async with Client(load_profile(directory / "shop"), timeout_s=30) as shop:
+        await shop.add_user(OWN_USER)
+        app = await shop.add_token(OWN_USER, TOKEN_TYPE_TOTP, pending=True)
+        receipt = await shop.confirm_token(app.token_id, pyotp.parse_uri(app.uri).now())
+        codes = await shop.issue_recovery_codes(OWN_USER, receipt=receipt)
+        assert (await shop.verify(OWN_USER, codes[0])).accepted
+    (directory / "own-user.json").write_text(json.dumps({"uri": app.uri, "codes": list(codes)}))
 
 
 def fill(directory: Path) -> None:
@@ -99,6 +111,8 @@ def fill(directory: Path) -> None:
     run("user delete former --yes")
     run("application add intranet --oidc https://intranet.example.org/callback --passwordless --single-sign-on")
     run("application add kiosk --program --password-checked --permitted-group local:vpn")
+    run("application add shop --program --password-checked --own-users")
+    asyncio.run(enroll_own_user(directory))
     run("rules apply rules.toml --yes")
     run("application add limited --radius 192.0.2.10 --permitted-group local:vpn")
     run("api-key add script --role auditor")

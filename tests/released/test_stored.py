@@ -19,6 +19,7 @@ from tests.released.releases import (
     COMMAND_VERSIONS,
     DELETED_SECRET,
     HERE,
+    OWN_USER,
     PIN,
     PORT,
     PRINTED,
@@ -95,6 +96,30 @@ def check_restorable_token(stored: StoredCluster) -> None:
     assert [stored.verify("dora", token.at(counter)) for counter in (0, 1)] == ["REJECT", "ACCEPT"]
 
 
+def check_deleted_tokens(stored: StoredCluster, command_version: int) -> None:
+    if (stored.directory / "kim.json").exists():
+        check_deleted_token(stored, "kim", pyotp.parse_uri(stored.stored("kim")["uri"]).secret, used_codes=3)
+    elif command_version >= 13:
+        check_deleted_token(stored, "erin", DELETED_SECRET, used_codes=1, is_kept=command_version >= 14)
+
+    if (stored.directory / "lea.json").exists():  # it was deleted during a break-in
+        assert stored.run("token", "restore", stored.stored("lea")["token_id"], "--yes")[0] != 0
+        check_deleted_token(stored, "lea", pyotp.parse_uri(stored.stored("lea")["uri"]).secret, used_codes=1)
+    elif command_version >= 14:
+        check_restorable_token(stored)
+
+
+def check_own_user(stored: StoredCluster) -> None:
+    """A program's own user signs in there and nowhere else, and a recovery code that was used stays used."""
+    own_user = stored.stored("own-user")
+    used, unused, *_ = own_user["codes"]
+    shop = ("--profile", str(stored.directory / "shop" / "client.toml"))
+    assert stored.verify(OWN_USER, pyotp.parse_uri(own_user["uri"]).at(stored.now()), *shop) == "ACCEPT"
+    assert stored.verify(OWN_USER, used, *shop) == "REJECT"
+    assert stored.verify(f"APP:shop:{OWN_USER}", unused) == "REJECT"
+    assert stored.verify(OWN_USER, unused, *shop) == "ACCEPT"
+
+
 @pytest.mark.parametrize(("version", "archive"), long_except(ARCHIVES, NEWEST))
 def test_a_stored_cluster_opens_whole_and_everybody_signs_in(stored: StoredCluster, version: str) -> None:
     for number in (1, 2, 3):
@@ -150,6 +175,9 @@ def test_a_stored_cluster_opens_whole_and_everybody_signs_in(stored: StoredClust
         check_unknown_applications(stored, "dora", PIN + code(3))
         assert stored.verify("dora", PIN + code(3)) == "ACCEPT"
 
+    if COMMAND_VERSIONS[version] >= 15:
+        check_own_user(stored)
+
     # Nobody else has a PIN.
     stored.answer("settings", "set", "oath_pin", "off")
     assert stored.verify("erin", stored.stored("bypass")["passcode"]) == "ACCEPT"
@@ -158,16 +186,7 @@ def test_a_stored_cluster_opens_whole_and_everybody_signs_in(stored: StoredClust
         stored.answer("unlock", "bjørn")
     assert stored.verify("bjørn", code(1)) == "ACCEPT"
 
-    if (stored.directory / "kim.json").exists():
-        check_deleted_token(stored, "kim", pyotp.parse_uri(stored.stored("kim")["uri"]).secret, used_codes=3)
-    elif COMMAND_VERSIONS[version] >= 13:
-        check_deleted_token(stored, "erin", DELETED_SECRET, used_codes=1, is_kept=COMMAND_VERSIONS[version] >= 14)
-
-    if (stored.directory / "lea.json").exists():  # it was deleted during a break-in
-        assert stored.run("token", "restore", stored.stored("lea")["token_id"], "--yes")[0] != 0
-        check_deleted_token(stored, "lea", pyotp.parse_uri(stored.stored("lea")["uri"]).secret, used_codes=1)
-    elif COMMAND_VERSIONS[version] >= 14:
-        check_restorable_token(stored)
+    check_deleted_tokens(stored, COMMAND_VERSIONS[version])
 
     if COMMAND_VERSIONS[version] >= 12:
         locked = "jan" if has_wiki else "guessed"
