@@ -22,6 +22,7 @@ keys alone, so that a forged file can't hide anything.
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
+from itertools import product
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -30,7 +31,13 @@ from cluster.node.backup.log_positions import LogPoint
 from cluster.node.errors import DataRefusedError
 from cluster.node.progress import OnProgress
 from cluster.node.restore.archive_source import ARCHIVE
-from cluster.node.restore.history_replay import HistoryFiles, HistoryReplay, ReadProblem, group_by_history
+from cluster.node.restore.history_replay import (
+    HistoryFiles,
+    HistoryReplay,
+    ReadProblem,
+    find_last_shared_entry,
+    group_by_history,
+)
 from cluster.node.restore.retired_keys import SiteKeys
 from cluster.node.restore.revocations.ledger import RevocationLedger
 from cluster.node.restore.revocations.matching import UserMatcher
@@ -297,6 +304,8 @@ class _LaterHistoryScan:
         candidates = [] if in_parent else [parts]
         if incarnation != parts[0].history.incarnation:
             candidates += [other for other in self._histories if other[0].history.incarnation == incarnation]
+        elif incarnation == self._own.name:  # both sides of a revert have the fork, but one may have dropped its files
+            candidates += [other for other in self._histories if self._is_restored_history(other)]
         candidates.append([])  # without any files, the recovered state itself may be the fork
         for candidate in candidates:
             has_recovered_state = incarnation == self._own.name and self._is_restored_history(candidate)
@@ -320,10 +329,17 @@ class _LaterHistoryScan:
         return _parent_of(own_origin), own_origin.index
 
     def _find_last_shared_index(self, parts: HistoryParts) -> int:
-        """The end of the last file that belongs both to this history and to the restored one, or 0."""
+        """The last entry that is known to belong both to this history and to the restored one, or 0.
+
+        Two folders share whole files. A node's journal has no such ends, so its entries are compared with the archive.
+        """
         restored_parts = [part for part in self._finder.found if self._is_restored_history([part])]
         shared_ends = _list_file_ends(parts) & _list_file_ends(restored_parts)
-        return max((end.index for end in shared_ends), default=0)
+        indexes = [end.index for end in shared_ends]
+        for one, other in (*product(parts, restored_parts), *product(restored_parts, parts)):
+            if one.is_node and not other.is_node:
+                indexes.append(find_last_shared_entry(one, other, self._keys_with_proof, self._own))
+        return max(indexes, default=0)
 
     def _replay_to_end(self, replay: HistoryReplay, fork: StateCopy | None, *, is_proven: bool) -> None:
         use = self._proven_use if is_proven else self._unproven_use

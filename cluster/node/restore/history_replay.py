@@ -9,6 +9,7 @@ journal. If the archive ended at entry 140, the replay would stop there, and go 
 
 import os
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
@@ -24,9 +25,11 @@ from cluster.node.restore.source import data_files_of
 from cluster.node.restore.state_copy import StateCopy, read_copy
 from cluster.node.restore.survey import survey
 from cluster.node.storage.replay import EVERYTHING, Until, replay
+from cluster.raft.entries import NO_OP
 from cluster.state.apply import State
 from cluster.state.codes_used_later import shows_all_use
 from cluster.state.tokens.records import TOKENS
+from datastore.archive import read_archive
 from datastore.backups.files import retry_if_removed
 from datastore.backups.listing import BackupFile, IncarnationFiles, list_archives, list_directory
 from datastore.backups.names import find_embedded_backup_name, parse_backup_name
@@ -178,6 +181,29 @@ def group_by_history(found: Iterable[HistoryFiles]) -> list[list[HistoryFiles]]:
         if not fitting:
             groups.append([part])
     return groups
+
+
+def find_last_shared_entry(node: HistoryFiles, folder: HistoryFiles, keys: KeyUnwrapper, identity: Identity) -> int:
+    """The index of the last entry that both a node's journal and a folder's archive have, or 0 if none can be read."""
+    try:
+        log = read_log(node.files, journal_directory(node.place), identity, keys)
+    except DatastoreError:
+        return 0  # the replay reports that
+    in_journal = {entry.index: entry for entry in log.entries}
+    first_index = min(in_journal, default=0)
+    shared_index = 0
+    for archive in folder.holding.archives:
+        if archive.last_index < first_index or archive.first_index > node.last_index:
+            continue
+        with suppress(DatastoreError), read_archive(folder.files, archive.path, keys, identity) as reader:
+            for entry in reader.entries():
+                if entry.index not in in_journal:
+                    continue
+                if entry != in_journal[entry.index]:
+                    return shared_index
+                if entry.data != NO_OP:  # the leaders of two histories may each have written this
+                    shared_index = max(shared_index, entry.index)
+    return shared_index
 
 
 # Replaying
