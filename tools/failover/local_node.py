@@ -7,16 +7,22 @@ Searches go on reading the audit trail in that directory.
 
 import contextlib
 import re
+import shutil
 import tomllib
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Final
 
+from agent.directory import profile_path
+from agent.enrollment import CLIENT
 from agent.machine import host as hosts
 from agent.machine import service
 from agent.machine.ownership import hand_over_on_exit
 from cluster.node import bootstrap
+from cluster.node.certificates.checks import UNREADABLE
 from cluster.node.certificates.listening_sockets import listen
+from cluster.node.certificates.x509 import identity_of
 from cluster.node.clock import system_wall_ms
 from cluster.node.configuration.options import LoadedConfiguration, load_configuration
 from cluster.node.directory import DATA_FILE, FENCED, JOURNAL, READY, RECOVERING, DirectoryLock, aside_suffix, holder_of
@@ -28,7 +34,9 @@ from cluster.node.restore.checks import check_not_trial
 from cluster.node.restore.restored_node import PROFILE_FILE
 from cluster.node.restore.source import recover_from_node
 from cluster.node.restore.state_copy import RecoveredState
-from cluster.state.core.names import ALL_ADDRESSES
+from cluster.state.apply import State
+from cluster.state.core.names import ALL_ADDRESSES, MACHINE
+from cluster.state.site.machines import machine_of
 from datastore.backups.files import BackupFiles
 from datastore.datafile import Identity
 from datastore.files import RealFiles, write_file
@@ -38,8 +46,11 @@ from datastore.recipients import OpeningKeys
 from tools.install import starting
 from tools.nodes import recovery
 from tools.progress import Progress
-from watchword.errors import FailedPrecondition
+from watchword.errors import FailedPrecondition, ProfileError
 from watchword.lookups import lookups
+from watchword.profile import load_profile
+
+_AGENT_REFUSED: Final = "agent-refused"  # a mark among the new files
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,6 +100,18 @@ class LocalNode:
         finally:
             lock.release()
 
+    def mark_agent_if_refused(self, new: State) -> None:
+        """Make `replace_files` delete the agent's certificate if the new state refuses it."""
+        if self.host is None:
+            return
+        try:
+            profile = load_profile(profile_path(self.host.agent))
+            identity = identity_of(profile.certificate_file.read_bytes())
+        except (ProfileError, OSError, *UNREADABLE):
+            return  # the machine has no agent, or that reports its unusable files itself
+        if identity is not None and machine_of(new, MACHINE + identity.name) is None:
+            write_file(RealFiles(), self.new_files / _AGENT_REFUSED, b"")
+
     def mark_complete(self, old: Identity) -> None:
         files = RealFiles()
         name = kept_name(old.incarnation_counter, old.incarnation_id)
@@ -114,6 +137,7 @@ class LocalNode:
             files.sync_directory(str(kept))
             files.sync_directory(str(directory))
         self._place_profile(kept)
+        self._delete_refused_agent_profile()
         if self.host is not None and self.host.profile.with_name("root.pem").exists():
             replace_file(self.host.outdated_mark, b"")  # its certificate has ended with the old node
         recovery.take_places(files, self.node, aside_suffix(system_wall_ms()))
@@ -131,6 +155,17 @@ class LocalNode:
                     files.replace(str(self.node.directory / name), str(kept / name))
                 files.replace(str(self.new_files / name), str(self.node.directory / name))
         files.sync_directory(str(self.node.directory))
+
+    def _delete_refused_agent_profile(self) -> None:
+        """Stop the agent and delete its key and certificate, so that it enrolls through the node at its next start."""
+        if self.host is None or not (self.new_files / _AGENT_REFUSED).exists():
+            return
+        self.host.systemctl("stop", hosts.AGENT)
+        folder = self.host.agent / CLIENT
+        with contextlib.suppress(FileNotFoundError):
+            shutil.rmtree(folder)
+        folder.mkdir(mode=0o700)  # it tells `start` that this machine has an agent
+        RealFiles().sync_directory(str(self.host.agent))
 
     async def check_names(self) -> None:
         """Raises AddressError unless DNS or the node's memory has the names that its start needs."""
@@ -163,7 +198,7 @@ class LocalNode:
         """On a machine with the package, start the node and the services."""
         if self.host is not None:
             await starting.start_node(self.host, self.node.options.name)
-            if (self.host.agent / "client").exists():
+            if (self.host.agent / CLIENT).exists():
                 self.host.start(hosts.AGENT)
 
 

@@ -15,7 +15,6 @@ from cluster.node.fence_rules import plan_takeover
 from cluster.node.restore.plan import RestorePlan
 from cluster.node.restore.restored_node import PROFILE_FILE, restore
 from cluster.node.restore.revocations.choice import Answer
-from cluster.node.restore.revocations.model import Kind, Target
 from cluster.node.restore.state_copy import RecoveredState
 from cluster.state.members import failovers
 from cluster.state.members import reads as member_reads
@@ -110,10 +109,7 @@ def _prepare(place: LocalNode, options: FailoverOptions, output: Output) -> tupl
     request, recovered = after_revert.choose_source(request, place.read_state(), output)
     prepared = prepare_failover(request, recovered, output, system_wall_ms())
     if place.host is not None:
-        # The agent here goes on with its certificate, even if the replaced cluster has removed this machine.
-        own_removal = Target(Kind.MACHINE_REMOVED, place.node.options.name)
-        others = tuple(each for each in prepared.recovered.revocations if each.target != own_removal)
-        return replace(prepared, recovered=replace(prepared.recovered, revocations=others)), options
+        return prepared, options
     operator, warnings = choose_operator(options.operator, prepared)
     return replace(prepared, warnings=(*prepared.warnings, *warnings)), options._replace(operator=operator)
 
@@ -221,6 +217,7 @@ def _write_new_files(
     )
     shutil.rmtree(place.new_files, ignore_errors=True)
     restoration = restore(RealFiles(), recovered, plan, os.urandom, now_ms)
+    place.mark_agent_if_refused(restoration.state)
     place.mark_complete(recovered.identity)
     document = build_restore_document(recovered, plan, restoration, now_ms, prepared.later.ends, prepared.choice)
     if plan.operator is not None:

@@ -1,0 +1,58 @@
+"""A failover on a machine whose agent's certificate the later data has revoked."""
+
+import asyncio
+import shutil
+
+import pytest
+
+from agent.directory import profile_path
+from agent.machine.host import NODE
+from tests.support.end_to_end.running import wait_for
+from tests.support.setup.fixtures import new_host
+from tests.support.setup.gateway import CODES, add_bob, is_accepted, with_gateway
+from watchword.errors import WatchwordError
+from watchword.internal_client import InternalClient
+from watchword.profile import load_profile
+
+__all__ = ["new_host"]
+pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
+
+
+def find_refusal(agent_directory):
+    """The reason for which the cluster refuses an agent's certificate, or None."""
+
+    async def ask():
+        async with InternalClient(load_profile(profile_path(agent_directory))) as client:
+            await client.get_status()
+
+    try:
+        asyncio.run(ask())
+    except WatchwordError as error:
+        return error.reason
+    return None
+
+
+@pytest.mark.parametrize("words", [("--only-this-source",), ()], ids=["repeated", "continued"])
+def test_the_certificate_stays_revoked_and_the_agent_gets_a_new_one(new_host, tmp_path, words):
+    host = new_host()
+    secret = host.set_up(with_gateway(tmp_path)).document["gateway"]["secret"]
+    wait_for(lambda: any((tmp_path / "share").glob("*.backup")), "the first backup")
+    add_bob(host)
+    stolen = tmp_path / "stolen"
+    shutil.copytree(host.agent / "client", stolen / "client")
+    host.systemctl("stop", NODE)
+    shutil.copytree(host.node, tmp_path / "behind")
+    host.start(NODE)
+    removed = host.run("machine", "remove", host.name())
+    assert removed.code == 0, removed.stderr
+    host.systemctl("stop", NODE)
+    shutil.rmtree(host.node)
+    shutil.copytree(tmp_path / "behind", host.node)
+
+    done = host.run("failover", "--yes", *words)
+
+    assert done.code == 0, done.stderr
+    assert find_refusal(stolen) == "CERTIFICATE_REVOKED", "failover: a revoked certificate works again"
+    wait_for(profile_path(host.agent).exists, "the agent's profile")
+    assert find_refusal(host.agent) is None, "failover: the agent is locked out"
+    assert is_accepted(host, secret, CODES[22])
