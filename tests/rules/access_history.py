@@ -522,9 +522,7 @@ class AccessHistory:
         self.rejoined, self.old_side = old, None
         found = list_differences(old, new, self.org.node.now_ms)
         async with self._with_connector(connector_runs):
-            done = (
-                await repeating.offer_to_repeat(self._operator, found, Output(), yes=yes, is_after_restore=False)
-            ).done
+            done = (await repeating.offer_to_repeat(self._operator, found, (), Output(), yes=yes)).done
         self._promise([])
         self._books.grant(() if yes else self._books.entitled)
         restorable = {

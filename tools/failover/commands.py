@@ -119,7 +119,8 @@ async def rejoin(
     confirm it at a terminal, never by --yes. Every other record that differs, such as a PIN or a setting, is listed for
     you to change by hand. With --dir, an operator's profile takes the place of HOST and CODE.
 
-    A restore may have undone revocations on purpose. So after one, --yes repeats none if there are more than 10.
+    A recovery may have undone revocations on purpose. So --yes repeats none if it has undone a caller's, as with
+    --undo-revocations-by, or if there are more than 10 after a restore.
 
     With --json: {"name", "config", "kept", "compared_until", "changes", "revocations": [{"kind", "subject", "text",
     "repeated", "gains", "file"}]}; changes are as in `rules apply`

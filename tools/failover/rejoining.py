@@ -19,6 +19,7 @@ from cluster.node.errors import NodeError
 from cluster.node.restore.state_copy import RecoveredState
 from cluster.state.apply import State
 from cluster.state.members.origins import origins_of
+from cluster.state.members.records import Origin
 from datastore.backups.files import BackupFiles
 from datastore.errors import DatastoreError
 from datastore.keys import key_text, parse_kek
@@ -190,9 +191,8 @@ async def offer_revocations(
             files = [_save_old_file(revocation, kept) for revocation in revocations]
         if not output.as_json:
             output.answer({}, *_list_differences(revocations, files), *_describe_limits(recovered))
-        outcome = await repeating.offer_to_repeat(
-            client, revocations, output, yes=repeat, is_after_restore=_was_restored_since(old, new)
-        )
+        recoveries = _list_recoveries_since(old, new)
+        outcome = await repeating.offer_to_repeat(client, revocations, recoveries, output, yes=repeat)
     rows = [
         {
             "kind": revocation.kind,
@@ -209,10 +209,10 @@ async def offer_revocations(
     return document, list(_summarize_repetition(place, rows))
 
 
-def _was_restored_since(old: State, new: State) -> bool:
-    """Whether a restore has led to `new` since the sides parted, even if a failover has followed it."""
+def _list_recoveries_since(old: State, new: State) -> list[Origin]:
+    """The restores and failovers that have led to `new` since the sides parted."""
     shared = {origin.at_ms for origin in origins_of(old).values()}
-    return any(not origin.is_failover and origin.at_ms not in shared for origin in origins_of(new).values())
+    return [origin for origin in origins_of(new).values() if origin.at_ms not in shared]
 
 
 def _list_differences(revocations: list[Revocation], files: list[str]) -> Iterator[str]:

@@ -1,11 +1,12 @@
 """Repeats the old side's changes in the new cluster. One by which somebody gains needs a yes of its own."""
 
-from collections import Counter
+from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
 from cluster.node.restore.revocations.choice import UNREVIEWED_MAX
+from cluster.state.members.records import Origin
 from frontends.site import services
 from tools.output import Output
 from tools.prompt import ask_to_confirm, is_interactive
@@ -30,9 +31,17 @@ class RepeatOutcome(NamedTuple):
 
 
 async def offer_to_repeat(
-    client: InternalClient, revocations: Sequence[Revocation], output: Output, *, yes: bool, is_after_restore: bool
+    client: InternalClient,
+    revocations: Sequence[Revocation],
+    recoveries: Sequence[Origin],
+    output: Output,
+    *,
+    yes: bool,
 ) -> RepeatOutcome:
-    """Repeat the changes that the operator agrees to. Without `yes` or a terminal, nothing changes."""
+    """Repeat the changes that the operator agrees to. Without `yes` or a terminal, nothing changes.
+
+    `recoveries` are the restores and failovers since the two sides parted.
+    """
     offers = list(revocations)
     review = ReplaceRulesResponse()
     for position, revocation in enumerate(offers):
@@ -48,8 +57,9 @@ async def offer_to_repeat(
             reviews.show(review, output)
             offers[position] = replace(revocation, gains=reviews.gains(review))
     may_ask = is_interactive() and not output.as_json and not yes
-    counts = Counter(each.kind for each in offers if each.repeat is not None and not each.gains)
-    agreed = _agree_on_kinds(counts, output, yes=yes, may_ask=may_ask, is_after_restore=is_after_restore)
+    restrictions = [offer for offer in offers if offer.repeat is not None and not offer.gains]
+    agreed = _agree_on_restrictions(restrictions, recoveries, output, yes=yes, may_ask=may_ask)
+    agreed_texts = {restriction.text for restriction in agreed}
     done = []
     for revocation in offers:
         if revocation.repeat is None:
@@ -57,25 +67,59 @@ async def offer_to_repeat(
         elif revocation.gains:
             is_wanted = may_ask and _ask_about_gain(revocation, output)
         else:
-            is_wanted = revocation.kind in agreed
+            is_wanted = revocation.text in agreed_texts
         done.append(is_wanted and await _try_to_repeat(client, revocation, review, output))
     return RepeatOutcome(done, [each.gains for each in offers], review)
 
 
-def _agree_on_kinds(
-    counts: Counter[str], output: Output, *, yes: bool, may_ask: bool, is_after_restore: bool
-) -> set[str]:
-    """The kinds of changes to repeat. Many changes after a restore may be the mistake that it has undone."""
-    total = counts.total()
-    if is_after_restore and total > UNREVIEWED_MAX:
+def _agree_on_restrictions(
+    restrictions: list[Revocation], recoveries: Sequence[Origin], output: Output, *, yes: bool, may_ask: bool
+) -> list[Revocation]:
+    """Choose which of the changes by which nobody gains are repeated."""
+    if not restrictions:
+        return []
+    if doubt := _explain_doubt(len(restrictions), recoveries):
+        if may_ask:
+            output.note(f"warning: {doubt}. Repeat only those that were no mistake.")
+            return _ask_separately(restrictions)
         output.note(
-            f"warning: the restore may have undone these {total} changes on purpose, so --yes repeats none of them."
-            " Without --yes, a terminal is asked about each kind."
+            f"warning: {doubt}, so --yes repeats none of them. To choose those that were no mistake, run"
+            " `watchword rejoin --compare` at a terminal, without --yes."
         )
-        questions = {kind: f"Repeat {count} of the kind {kind}?" for kind, count in counts.items()}
-        return {kind for kind, question in questions.items() if may_ask and ask_to_confirm(question, yes=False)}
-    agrees = yes or (may_ask and total and ask_to_confirm(f"Repeat {total} of them in the new cluster?", yes=False))
-    return set(counts) if agrees else set()
+        return []
+    question = f"Repeat {len(restrictions)} of them in the new cluster?"
+    if yes or (may_ask and ask_to_confirm(question, yes=False)):
+        return restrictions
+    return []
+
+
+def _explain_doubt(count: int, recoveries: Sequence[Origin]) -> str:
+    """Say why so many changes may include the mistake that a recovery has undone, or return an empty string.
+
+    The old side's state doesn't say who has made a change, so one undone caller puts all of them in doubt.
+    """
+    if any(recovery.has_undone_callers for recovery in recoveries):
+        return "the recovery has undone a caller's revocations on purpose, and these changes may include them"
+    if count > UNREVIEWED_MAX and any(not recovery.is_failover for recovery in recoveries):
+        return f"the restore may have undone these {count} changes on purpose"
+    return ""
+
+
+def _ask_separately(restrictions: list[Revocation]) -> list[Revocation]:
+    """Ask about each change, or about all of a kind together if there are many of it."""
+    by_kind = defaultdict[str, list[Revocation]](list)
+    for restriction in restrictions:
+        by_kind[restriction.kind].append(restriction)
+    agreed = []
+    for kind, of_kind in by_kind.items():
+        if len(of_kind) > UNREVIEWED_MAX:
+            if ask_to_confirm(f"Repeat {len(of_kind)} of the kind {kind}?", yes=False):
+                agreed += of_kind
+            continue
+        for restriction in of_kind:
+            if ask_to_confirm(f"Repeat that {restriction.text}?", yes=False):
+                agreed.append(restriction)
+    return agreed
 
 
 def _ask_about_gain(gain: Revocation, output: Output) -> bool:

@@ -150,7 +150,7 @@ def _judge_findings(
     revocations = merge_histories([revocation for end in later.ends for revocation in end.revocations])
     may_ask = purpose in {Purpose.RESTORE, Purpose.FAILOVER}
     choice = decide(revocations, request.answer, count_site_users(recovered.state), output, may_ask=may_ask)
-    recovered = replace(recovered, revocations=choice.kept)
+    recovered = replace(recovered, revocations=choice.kept, has_undone_callers=bool(choice.answer.undone_callers))
     warnings += _warn_of_undone_revocations(choice, list_unmatched_callers(revocations, request.answer))
     if purpose in {Purpose.DRILL, Purpose.REHEARSAL}:
         return PreparedRestore(recovered, tuple(warnings), tuple(faults), later, choice)

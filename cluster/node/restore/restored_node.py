@@ -107,7 +107,11 @@ def begin_incarnation(
     counter = max(recovered.highest_incarnation + 1, incarnation)
     member_id = random(bootstrap.ID_BYTES).hex()
     successor = Successor(counter, random(bootstrap.ID_BYTES).hex(), member_id, member, now_ms, operator)
-    options = replace(options, has_directories_apart=has_directories_apart(latest_file(recovered.state)))
+    options = replace(
+        options,
+        has_directories_apart=has_directories_apart(latest_file(recovered.state)),
+        has_undone_callers=recovered.has_undone_callers,
+    )
     try:
         state, closed = reincarnate(recovered.state, successor, options, recovered.later)
     except ClockIsEarlier as earlier:

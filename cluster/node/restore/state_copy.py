@@ -29,6 +29,7 @@ class RecoveredState:
     - `highest_incarnation` is the highest one in the source.
     - `passed_over` lists the damaged copies, with the reasons.
     - `later` has the use of tokens after the target, and `revocations` those that stay, once the caller has them.
+    - `has_undone_callers`: the operator has named callers whose later revocations don't stay.
     - `continued_from` names the other places whose later entries were applied to the source.
     - `unrecognized` names the files in a folder that are neither backups nor archive files.
     - `hiding` names those of them that are renamed files of this cluster, with changes that the restore should have.
@@ -57,6 +58,7 @@ class RecoveredState:
     copy: StateCopy | None = None
     histories: Mapping[History, IncarnationFiles] | None = None
     revocations: tuple[Revocation, ...] = ()
+    has_undone_callers: bool = False
     continued_from: tuple[str, ...] = ()
 
     @property

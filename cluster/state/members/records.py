@@ -99,6 +99,7 @@ class Origin(Record, frozen=True):
     awaited: tuple[str, ...] = ()  # the names of those that have not joined since
     joined_ms: int = 0  # when the last of them joined, or the site was complete
     migrated: tuple[str, ...] = ()  # the changes of `migrations.upgrade_records`, until they are announced
+    has_undone_callers: bool = False  # the operator has undone some callers' later revocations; since version 15
 
 
 class Trial(Record, frozen=True):
@@ -232,7 +233,7 @@ JOIN_CODES: Final = Table(
     "join_codes", JoinCode, restore=Restore.EMPTIED, break_in=Fate.ENDED, differences=Unlisted.ENDED
 )
 ORIGINS: Final = Table(
-    "origins", Origin, later_fields=1, restore=Restore.EXTENDED, break_in=Fate.HARMLESS, differences=Unlisted.OF_NODES
+    "origins", Origin, later_fields=2, restore=Restore.EXTENDED, break_in=Fate.HARMLESS, differences=Unlisted.OF_NODES
 )
 # At most one, under SINGLE. A drill or a trial restore must not fence the cluster that it was made from.
 FAILOVER: Final = Table(
