@@ -1,4 +1,4 @@
-"""A failover on a machine whose agent's certificate the later data has revoked."""
+"""A failover or a rejoin on a machine whose agent's certificate the new cluster refuses."""
 
 import asyncio
 import shutil
@@ -56,3 +56,27 @@ def test_the_certificate_stays_revoked_and_the_agent_gets_a_new_one(new_host, tm
     wait_for(profile_path(host.agent).exists, "the agent's profile")
     assert find_refusal(host.agent) is None, "failover: the agent is locked out"
     assert is_accepted(host, secret, CODES[22])
+
+
+def test_a_removed_machine_gets_its_services_again_when_it_rejoins(new_host, tmp_path):
+    old, new = new_host("vpn-1"), new_host("vpn-2")
+    made = old.set_up(with_gateway(tmp_path)).document
+    assert new.run(*made["join"].split()[1:]).code == 0
+    add_bob(old)
+    stolen = tmp_path / "stolen"
+    shutil.copytree(old.agent / "client", stolen / "client")
+    old.systemctl("stop", NODE)
+    assert new.run("failover", "--yes").code == 0
+    removed = new.run("machine", "remove", "vpn-1")
+    assert removed.code == 0, removed.stderr
+    old.start(NODE)
+    wait_for((old.node / "fenced").exists, "the fence")
+    code = new.run("machine", "code", "--json").document["code"]
+
+    done = old.run("rejoin", f"127.0.0.1:{new.port + 3}", code)
+
+    assert done.code == 0, done.stderr
+    assert find_refusal(stolen) == "CERTIFICATE_REVOKED", "rejoin: a revoked certificate works again"
+    wait_for(profile_path(old.agent).exists, "the agent's profile")
+    assert find_refusal(old.agent) is None, "rejoin: the agent is locked out"
+    assert is_accepted(old, made["gateway"]["secret"], CODES[22])

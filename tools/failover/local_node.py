@@ -102,15 +102,24 @@ class LocalNode:
 
     def mark_agent_if_refused(self, new: State) -> None:
         """Make `replace_files` delete the agent's certificate if the new state refuses it."""
+        if self._is_agent_refused(new):
+            write_file(RealFiles(), self.new_files / _AGENT_REFUSED, b"")
+
+    def enroll_agent_if_refused(self, new: State) -> None:
+        """Let the agent enroll through the running node if the new state refuses its certificate."""
+        if self.host is not None and self._is_agent_refused(new):
+            _delete_agent_profile(self.host)
+            self.host.start(hosts.AGENT)
+
+    def _is_agent_refused(self, new: State) -> bool:
         if self.host is None:
-            return
+            return False
         try:
             profile = load_profile(profile_path(self.host.agent))
             identity = identity_of(profile.certificate_file.read_bytes())
         except (ProfileError, OSError, *UNREADABLE):
-            return  # the machine has no agent, or that reports its unusable files itself
-        if identity is not None and machine_of(new, MACHINE + identity.name) is None:
-            write_file(RealFiles(), self.new_files / _AGENT_REFUSED, b"")
+            return False  # the machine has no agent, or that reports its unusable files itself
+        return identity is not None and machine_of(new, MACHINE + identity.name) is None
 
     def mark_complete(self, old: Identity) -> None:
         files = RealFiles()
@@ -137,7 +146,8 @@ class LocalNode:
             files.sync_directory(str(kept))
             files.sync_directory(str(directory))
         self._place_profile(kept)
-        self._delete_refused_agent_profile()
+        if self.host is not None and (self.new_files / _AGENT_REFUSED).exists():
+            _delete_agent_profile(self.host)
         if self.host is not None and self.host.profile.with_name("root.pem").exists():
             replace_file(self.host.outdated_mark, b"")  # its certificate has ended with the old node
         recovery.take_places(files, self.node, aside_suffix(system_wall_ms()))
@@ -155,17 +165,6 @@ class LocalNode:
                     files.replace(str(self.node.directory / name), str(kept / name))
                 files.replace(str(self.new_files / name), str(self.node.directory / name))
         files.sync_directory(str(self.node.directory))
-
-    def _delete_refused_agent_profile(self) -> None:
-        """Stop the agent and delete its key and certificate, so that it enrolls through the node at its next start."""
-        if self.host is None or not (self.new_files / _AGENT_REFUSED).exists():
-            return
-        self.host.systemctl("stop", hosts.AGENT)
-        folder = self.host.agent / CLIENT
-        with contextlib.suppress(FileNotFoundError):
-            shutil.rmtree(folder)
-        folder.mkdir(mode=0o700)  # it tells `start` that this machine has an agent
-        RealFiles().sync_directory(str(self.host.agent))
 
     async def check_names(self) -> None:
         """Raises AddressError unless DNS or the node's memory has the names that its start needs."""
@@ -200,6 +199,16 @@ class LocalNode:
             await starting.start_node(self.host, self.node.options.name)
             if (self.host.agent / CLIENT).exists():
                 self.host.start(hosts.AGENT)
+
+
+def _delete_agent_profile(host: hosts.Host) -> None:
+    """Stop the agent and delete its key and certificate, so that it enrolls through the node at its next start."""
+    host.systemctl("stop", hosts.AGENT)
+    folder = host.agent / CLIENT
+    with contextlib.suppress(FileNotFoundError):
+        shutil.rmtree(folder)
+    folder.mkdir(mode=0o700)  # it tells `LocalNode.start` that this machine has an agent
+    RealFiles().sync_directory(str(host.agent))
 
 
 @contextlib.contextmanager

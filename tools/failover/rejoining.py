@@ -2,7 +2,8 @@
 
 import os
 import tempfile
-from collections.abc import Iterator
+from collections.abc import AsyncIterator, Iterator
+from contextlib import asynccontextmanager
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final
@@ -82,9 +83,13 @@ async def rejoin(place: LocalNode, session: Session, code: tuple[str, str] | Non
     for line in lines:
         session.output.note(line)
     document = {"name": name, "config": str(place.node.path), "kept": str(kept)}
-    return await _compare_and_answer(
-        place, session, old or _read_old_side(place, kept, session.output), kept, document, repeat=repeat
-    )
+    async with _connect(place, session) as client:
+        new = await _fetch_state(client)
+        place.enroll_agent_if_refused(new)  # the new cluster has removed this machine, or never knew it
+        old = old or _read_old_side(place, kept, session.output)
+        compared, lines = await _offer_revocations(place, client, session.output, old, new, kept, repeat=repeat)
+    session.output.answer(document | compared, *lines)
+    return ExitCode.OK
 
 
 async def compare_only(place: LocalNode, session: Session, *, repeat: bool) -> ExitCode:
@@ -94,7 +99,12 @@ async def compare_only(place: LocalNode, session: Session, *, repeat: bool) -> E
         advice = "run `watchword rejoin HOST CODE`, which lists them"
         raise FailedPrecondition("this machine has not rejoined, so it can't ask the new cluster", advice=advice)
     old = _read_old_side(place, kept, session.output)
-    return await _compare_and_answer(place, session, old, kept or place.node.directory, {}, repeat=repeat)
+    kept = kept or place.node.directory
+    async with _connect(place, session) as client:
+        new = await _fetch_state(client)
+        compared, lines = await _offer_revocations(place, client, session.output, old, new, kept, repeat=repeat)
+    session.output.answer(compared, *lines)
+    return ExitCode.OK
 
 
 def _read_old_side(place: LocalNode, kept: Path | None, output: Output) -> RecoveredState:
@@ -113,6 +123,14 @@ def _describe_limits(old: RecoveredState) -> list[str]:
         f"This node's old data ends at {moment(old.state.position.stamp_ms)}.",
         "Later changes on other old nodes are not known until those rejoin.",
     ]
+
+
+@asynccontextmanager
+async def _connect(place: LocalNode, session: Session) -> AsyncIterator[InternalClient]:
+    """Yield a client that knows the newest incarnation. On an installed machine, it has root's profile."""
+    async with starting.client_of(place.host) if place.host else _connect_to_new_cluster(place, session) as client:
+        await client.get_statuses(timeout_s=3)
+        yield client
 
 
 def _connect_to_new_cluster(place: LocalNode, session: Session) -> InternalClient:
@@ -167,32 +185,27 @@ async def _fetch_state(client: InternalClient) -> State:
         return check_backup(BackupFiles(), f"{folder}/backup", keys).state
 
 
-async def _compare_and_answer(
-    place: LocalNode, session: Session, recovered: RecoveredState, kept: Path, document: dict[str, Any], *, repeat: bool
-) -> ExitCode:
-    compared, lines = await offer_revocations(place, session, recovered, kept, repeat=repeat)
-    session.output.answer(document | compared, *lines)
-    return ExitCode.OK
-
-
-async def offer_revocations(
-    place: LocalNode, session: Session, recovered: RecoveredState, kept: Path, *, repeat: bool
+async def _offer_revocations(
+    place: LocalNode,
+    client: InternalClient,
+    output: Output,
+    recovered: RecoveredState,
+    new: State,
+    kept: Path,
+    *,
+    repeat: bool,
 ) -> tuple[dict[str, Any], list[str]]:
     """List what only the old side has, and repeat it if that is wanted. Returns the result as JSON and as lines."""
-    output = session.output
     old = recovered.state
-    async with starting.client_of(place.host) if place.host else _connect_to_new_cluster(place, session) as client:
-        await client.get_statuses(timeout_s=3)
-        new = await _fetch_state(client)
-        if new.identity.incarnation_id == old.identity.incarnation_id:
-            raise FailedPrecondition("this node belongs to the cluster that answers", advice="see `watchword status`")
-        revocations = list_differences(old, new, system_wall_ms())
-        with hand_over_on_exit(kept):
-            files = [_save_old_file(revocation, kept) for revocation in revocations]
-        if not output.as_json:
-            output.answer({}, *_list_differences(revocations, files), *_describe_limits(recovered))
-        recoveries = _list_recoveries_since(old, new)
-        outcome = await repeating.offer_to_repeat(client, revocations, recoveries, output, yes=repeat)
+    if new.identity.incarnation_id == old.identity.incarnation_id:
+        raise FailedPrecondition("this node belongs to the cluster that answers", advice="see `watchword status`")
+    revocations = list_differences(old, new, system_wall_ms())
+    with hand_over_on_exit(kept):
+        files = [_save_old_file(revocation, kept) for revocation in revocations]
+    if not output.as_json:
+        output.answer({}, *_list_differences(revocations, files), *_describe_limits(recovered))
+    recoveries = _list_recoveries_since(old, new)
+    outcome = await repeating.offer_to_repeat(client, revocations, recoveries, output, yes=repeat)
     rows = [
         {
             "kind": revocation.kind,

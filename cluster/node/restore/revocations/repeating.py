@@ -17,7 +17,6 @@ from cluster.state.core.store import Transaction
 from cluster.state.members.records import MEMBERS
 from cluster.state.rules import group_uses
 from cluster.state.sessions import revocation as consequences
-from cluster.state.settings.records import Rules
 from cluster.state.site import programs
 from cluster.state.users.records import USERS
 
@@ -80,7 +79,7 @@ def _context_of(state: State) -> Context:
     applications = programs.applications_by_service(state)
     return Context(
         now_ms=state.position.stamp_ms,
-        rules=Rules.from_settings(state.settings),
+        rules=state.rules,
         client=client_prefix(state.identity.cluster_id) + author,
         client_short=author,
         request_id="",
