@@ -7,11 +7,23 @@ import subprocess
 import tarfile
 import tempfile
 import zipfile
+from contextlib import closing
 from pathlib import Path
 
 import pyotp
 
-from tests.released.releases import DELETED_SECRET, HERE, OWN_USER, PIN, PORT, PRINTED, RESTORABLE_SECRET, TOTP_SECRET
+from tests.released.decisions import read_decisions, start_with_contractor
+from tests.released.releases import (
+    DELETED_SECRET,
+    HERE,
+    OWN_USER,
+    PIN,
+    PORT,
+    PRINTED,
+    RESTORABLE_SECRET,
+    TOTP_SECRET,
+    StoredCluster,
+)
 from tests.support.end_to_end.running import COMMAND, SECRET, WAIT_S, Process, code
 from tests.support.packaging.environments import repository, wheel
 from watchword import TOKEN_TYPE_TOTP
@@ -24,7 +36,7 @@ FILES = {
     "stock.csv": f"serial,secret,type,interval\nSTOCK1,{SECRET},totp,60\n",
     "rules.toml": (
         '[[rules]]\nname = "Always ask"\napplications = ["intranet"]\nremember = "never"\ncontinue = true\n\n'
-        '[[rules]]\nname = "Contractors"\ngroups = ["local:Contractors", "directory:Contractors"]\naction = "deny"\n'
+        '[[rules]]\nname = "Contractors"\ngroups = ["local:Contractors"]\naction = "deny"\n'
     ),
 }
 ANNA = "--phone +442079460123 --mail anna@example.org --language de --group vpn --display-name Anna"
@@ -86,7 +98,7 @@ def fill(directory: Path) -> None:
 
     async def sign_in(user: str, passcode: str, *, is_right: bool = True) -> None:
         async with Client(load_profile(profile), timeout_s=30) as client:
-            assert (await client.verify(user, passcode)).accepted == is_right
+            assert (await client.verify(user, passcode, application="dev")).accepted == is_right
 
     for name, text in FILES.items():
         (directory / name).write_text(text)
@@ -113,6 +125,7 @@ def fill(directory: Path) -> None:
     run("application add kiosk --program --password-checked --permitted-group local:vpn")
     run("application add shop --program --password-checked --own-users")
     asyncio.run(enroll_own_user(directory))
+    run("user add visitor --group Contractors")  # a rule can deny only a group that exists
     run("rules apply rules.toml --yes")
     run("application add limited --radius 192.0.2.10 --permitted-group local:vpn")
     run("api-key add script --role auditor")
@@ -134,12 +147,20 @@ def fill(directory: Path) -> None:
         run(line, keep=name)
 
 
+def record_decisions(to: Path, directory: Path) -> None:
+    with closing(StoredCluster.unpack(__version__, directory)) as stored:
+        start_with_contractor(stored)
+        decisions = asyncio.run(read_decisions(stored))
+    to.write_text(json.dumps(decisions, indent=1, ensure_ascii=False) + "\n")
+
+
 def main() -> None:
     folder = HERE / __version__
     folder.mkdir(exist_ok=True)
     with tempfile.TemporaryDirectory() as scratch, tempfile.TemporaryDirectory() as stored:
         pack_program(folder / "program.tar.xz", Path(scratch))
         pack_cluster(folder / "cluster.tar.gz", Path(stored))
+        record_decisions(folder / "cluster-decisions.json", Path(scratch) / "unpacked")
 
 
 if __name__ == "__main__":

@@ -19,7 +19,7 @@ CREATE_KIT = """
 import asyncio, json, pathlib, sys, types
 from frontends.site.offsite import OffsiteOptions
 from tools.install import kit_offsite, kits
-from watchword.client import Client
+from watchword.internal_client import InternalClient
 from watchword.profile import load_profile
 
 assert kits.__file__.startswith(str(pathlib.Path.cwd()))
@@ -29,7 +29,7 @@ host = types.SimpleNamespace(node=node, config=node / "watchword.toml", kit=kit,
 options = OffsiteOptions(url="https://storage.example.org/bucket", account="reader", secret="credential:offsite")
 
 async def create():
-    async with Client(load_profile(cluster / "client.toml"), timeout_s=30) as client:
+    async with InternalClient(load_profile(cluster / "client.toml"), timeout_s=30) as client:
         access = kit_offsite.Access(options, "the-readers-secret")
         account = kit_offsite.OffsiteReadAccount((await client.get_status()).cluster_id, access)
         return await kits.create(client, host, None, account)

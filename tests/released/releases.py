@@ -58,6 +58,11 @@ PAUSE_S = 30  # on the nodes' clock, between the end of the recording and the te
 PORT = 17900  # the stored cluster's first port; `running.free_ports` gives it to no other test
 
 
+def needs_migration(release: str) -> bool:
+    """Whether the release's data may have settings that an upgrade or a restore makes safe."""
+    return Version(release) < Version("0.11.0")
+
+
 def stored_archives(folder: Path = HERE) -> list[tuple[str, str]]:
     """The release and the name of each stored cluster, oldest release first."""
     archives = [(path.parent.name, path.name.removesuffix(".tar.gz")) for path in folder.glob("*/cluster*.tar.gz")]

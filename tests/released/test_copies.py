@@ -5,7 +5,7 @@ import pytest
 from cluster.node.restore.source import recover_source
 from datastore.backups.files import BackupFiles
 from datastore.recipients import OpeningKeys, parse_recovery_key
-from tests.released.releases import COMMAND_VERSIONS, HERE, PIN, PORT, extract
+from tests.released.releases import COMMAND_VERSIONS, HERE, PIN, PORT, extract, needs_migration
 from tests.support.end_to_end.running import Process, code
 from tests.support.long import long_except
 from tests.support.offsite.folders import LocalStore
@@ -77,5 +77,8 @@ def test_a_folder_is_restored_with_its_archive_and_gets_safe_settings(stored, ve
     assert stored.verify("anna", PIN + code(24)) == "ACCEPT"
     assert "latecomer" in {user["user_id"] for user in stored.answer("user", "list", "--profile", operator)["users"]}
     assert stored.answer("status")["unsafe_settings"] == []
-    assert "call_expects is now digit; to undo this: watchword settings set call_expects hash" in report["migrated"]
-    assert sorted(stored.migration_events()) == sorted(report["migrated"])
+    if needs_migration(version):
+        assert "call_expects is now digit; to undo this: watchword settings set call_expects hash" in report["migrated"]
+        assert sorted(stored.migration_events()) == sorted(report["migrated"])
+    else:
+        assert report["migrated"] == []

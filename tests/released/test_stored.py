@@ -4,7 +4,6 @@ import asyncio
 import hashlib
 import json
 import tomllib
-from collections import defaultdict
 from pathlib import Path
 
 import pyotp
@@ -15,6 +14,7 @@ from cluster.state.core.commands import VERSION
 from cluster.state.genesis import FIRST_SETTINGS
 from cluster.state.rules.commands import ReplaceRules
 from cluster.state.settings.declarations import DECLARATIONS, OFFERED
+from tests.released.decisions import read_decisions, start_with_contractor
 from tests.released.releases import (
     COMMAND_VERSIONS,
     DELETED_SECRET,
@@ -27,13 +27,12 @@ from tests.released.releases import (
     TOTP_SECRET,
     StoredCluster,
     missing,
+    needs_migration,
     stored_archives,
 )
 from tests.support.end_to_end.running import Process, code, wait_for
 from tests.support.long import long_except
 from tools.cluster.settings import settings_document
-from watchword.internal_client import InternalClient
-from watchword.profile import load_profile
 
 pytestmark = pytest.mark.timeout(600)  # these tests wait for each other, and start many processes
 ARCHIVES = stored_archives()
@@ -139,7 +138,7 @@ def test_a_stored_cluster_opens_whole_and_everybody_signs_in(stored: StoredClust
             new["rows"] = [row for row in new["rows"] if row["who"] not in later]
         if name == "carla" and has_saml:  # she joined this group afterward
             new["groups"].remove("local:Berlin")
-        if name == "settings":
+        if name == "settings" and needs_migration(version):
             old = check_migration(stored, old)
         if name == "site":
             old["file"], new["file"] = site_in(old["file"]), site_in(new["file"])
@@ -205,14 +204,14 @@ def test_a_stored_cluster_opens_whole_and_everybody_signs_in(stored: StoredClust
 
 
 @pytest.mark.parametrize(("version", "archive"), long_except(ARCHIVES, ARCHIVES[0]))
-def test_a_released_backup_is_restored(stored: StoredCluster, tmp_path: Path) -> None:
+def test_a_released_backup_is_restored(stored: StoredCluster, version: str, tmp_path: Path) -> None:
     node = tmp_path / "restored"
     answer = stored.answer(
         *("restore", str(stored.directory / "one.qbk"), "--dir", str(node), "--name", "node-1"),
         *("--kek", str(stored.directory / "cluster" / "kek.key"), "--address", f"127.0.0.1:{PORT}"),
     )
     assert answer["incarnation"]
-    assert answer["migrated"]
+    assert bool(answer["migrated"]) == needs_migration(version)
     assert any(f"127.0.0.1:{PORT}" in each for each in answer["address_changes"])
     process = Process("serve", "--config", str(node / "watchword.toml"), environment=stored.environment)
     stored.nodes[1] = process
@@ -255,26 +254,6 @@ def test_a_released_backup_folder_is_restored_with_its_archive(
         assert stored.verify("ines", PIN + code(21)) == "ACCEPT"
 
 
-async def decisions(stored: StoredCluster) -> dict[str, dict[str, str]]:
-    """By application, and then by the action and its rule, the users for whom that rule decides."""
-    async with InternalClient(load_profile(Path(stored.environment["WATCHWORD_PROFILE"])), timeout_s=30) as client:
-        while (await client.get_status()).command_version < VERSION:  # noqa: ASYNC110 - nothing announces it
-            await asyncio.sleep(0.1)
-        rules = tomllib.loads((await client.get_rules()).file.decode())["rules"]
-        of_site = tomllib.loads((await client.get_site()).file.decode())["applications"].keys()
-        applications = {name for each in rules for name in each.get("applications", ())}
-        applications |= {"dev", "limited"} & of_site  # an unknown application is rejected now
-        users = [each.user_id for each in (await client.list_users(page_size=1_000)).users]
-        found = {}
-        for user in users:  # reads that are made together share a log entry
-            pairs = [(user, each) for each in applications]
-            found |= zip(pairs, await asyncio.gather(*(client.explain_rules(*each) for each in pairs)), strict=True)
-    names = defaultdict(lambda: defaultdict(list))
-    for (user, application), explained in sorted(found.items()):
-        names[application][f"{explained.action} {explained.rule}".strip()].append(user)
-    return {name: {rule: " ".join(users) for rule, users in by_rule.items()} for name, by_rule in names.items()}
-
-
 @pytest.mark.long
 @pytest.mark.parametrize(("version", "archive"), ARCHIVES_WITH_RULES)
 def test_stored_rules_decide_as_in_their_release(
@@ -282,16 +261,12 @@ def test_stored_rules_decide_as_in_their_release(
 ) -> None:
     """The release's own nodes have made the expected decisions. Its logs in `tests/state` have random rules too."""
     expected = json.loads((HERE / version / f"{archive}-decisions.json").read_text())
-    for number in (1, 2, 3):
-        stored.serve(number)
-    stored.until_serving()
-    stored.answer("user", "add", "contractor")  # the only rule of some archives names a group without members
-    stored.answer("user", "set", "contractor", "--group", "Contractors")
+    start_with_contractor(stored)
     assert any(" " in rule for by_rule in expected.values() for rule in by_rule)
-    assert asyncio.run(decisions(stored)) == expected
+    assert asyncio.run(read_decisions(stored)) == expected
     (again := tmp_path / "rules.toml").write_text(stored.run("rules", "show")[1] + "\n# applied again\n")
     assert stored.answer("rules", "apply", str(again), "--yes", "--now")["changed"]
-    assert asyncio.run(decisions(stored)) == expected
+    assert asyncio.run(read_decisions(stored)) == expected
 
 
 def test_what_is_missing_is_noticed() -> None:
