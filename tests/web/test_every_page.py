@@ -61,6 +61,7 @@ def walk_through_the_portal(directory: Path, tables: str = "[portal]\nphones = t
     cluster.own.web_sessions.append(cluster.own.browsers[0])
     visitor.get("/me")
     device = cluster.own.devices[0].token_id
+    visitor.get(f"/not-me?at_ms={cluster.own.sign_ins[0].at_ms}")
     for path in (f"/device?id={device}", f"/remove?id={device}", "/remove?phone=first", "/recovery-codes"):
         visitor.get(path)
     cluster.own.may.CopyFrom(ALL.__class__())
@@ -187,7 +188,7 @@ def test_every_page(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
         asyncio.run(change_expired_passwords(tmp_path / "company"))
         flow = Flow.of(tmp_path)
         flow.authorize(without=("login_hint",))
-        complete = "pins = true" + TABLES.replace('id = "wiki"', 'id = "wiki"\nfirst_factor = "directory"')
+        complete = "pins = true" + TABLES.replace('"application"', '"directory"', 1)
         flow = Flow.of(tmp_path, complete)
         action, fields = form_in(flow.authorize().text)
         flow.web.post(action, fields | {"user": "alice", "do": "code"})
