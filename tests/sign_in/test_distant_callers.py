@@ -196,6 +196,7 @@ async def test_the_console_shows_that_a_caller_has_not_approved_yet(firm, link):
 
 
 @pytest.mark.long
+@pytest.mark.timed  # the delayed handshakes use most of the 2 s that a client has for connecting
 async def test_the_command_waits_for_the_phone(firm, link, waits):
     attempt = await attempt_by(firm, CALL)
     words = ["verify", attempt.name, "--by", "call", "--profile", str(firm.org.profile("frontend"))]
