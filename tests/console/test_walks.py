@@ -56,7 +56,7 @@ def test_a_lost_phone_at_the_helpdesk(office: Office) -> None:
     press(page, "Revoke access")
     page.get_by_text("a setup link is on its way").wait_for()
     seen(page, "person-after-loss")
-    assert not office.call("verify", "karla", next_code(office.apps["karla"])).accepted
+    assert not office.call("verify", "karla", next_code(office.apps["karla"]), application="dev").accepted
     karla = office.page()
     karla.goto(office.link_to(karla, "karla@example.org"))
     press(karla, "Get started")
@@ -65,7 +65,7 @@ def test_a_lost_phone_at_the_helpdesk(office: Office) -> None:
     karla.get_by_label("Enter the code shown").fill(app.now())
     press(karla, "Continue")
     sees(karla, "Add a backup method")
-    assert office.call("verify", "karla", next_code(app)).accepted
+    assert office.call("verify", "karla", next_code(app), application="dev").accepted
     approves_as_a_caller(office, page)
 
 
