@@ -7,6 +7,8 @@ from msgspec.structs import asdict
 
 from cluster.node.consensus.versions import find_due_version_rise
 from cluster.node.restore.restored_node import begin_incarnation
+from cluster.node.restore.source import BACKUP
+from cluster.node.restore.state_copy import RecoveredState
 from cluster.services.site.file_facts import has_directories_apart
 from cluster.state.core.commands import VERSION
 from cluster.state.core.records import Role
@@ -41,9 +43,7 @@ def rise(site):
 
 def restore(site):
     """The events come with the first report of the restored node."""
-    recovered = type("Recovered", (), {"state": site.state, "identity": site.state.identity, "later": None})
-    recovered.highest_incarnation = 1
-    recovered.revocations = ()
+    recovered = RecoveredState(BACKUP, "one.backup", site.state, site.state.identity, highest_incarnation=1)
     restoration = begin_incarnation(recovered, MEMBER, 0, Options(), os.urandom, site.now_ms)
     site.state = reloaded(restoration.state)
     node = f"{PREFIX}node/{restoration.member_id}"
