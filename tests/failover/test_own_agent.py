@@ -58,7 +58,8 @@ def test_the_certificate_stays_revoked_and_the_agent_gets_a_new_one(new_host, tm
     assert is_accepted(host, secret, CODES[22])
 
 
-def test_a_removed_machine_gets_its_services_again_when_it_rejoins(new_host, tmp_path):
+@pytest.mark.parametrize("is_interrupted", [False, True], ids=["at once", "interrupted"])
+def test_a_removed_machine_gets_its_services_again_when_it_rejoins(new_host, tmp_path, is_interrupted):
     old, new = new_host("vpn-1"), new_host("vpn-2")
     made = old.set_up(with_gateway(tmp_path)).document
     assert new.run(*made["join"].split()[1:]).code == 0
@@ -72,11 +73,20 @@ def test_a_removed_machine_gets_its_services_again_when_it_rejoins(new_host, tmp
     old.start(NODE)
     wait_for((old.node / "fenced").exists, "the fence")
     code = new.run("machine", "code", "--json").document["code"]
+    words = ("rejoin", f"127.0.0.1:{new.port + 3}", code)
+    if is_interrupted:
+        old.failing.add(NODE)
+        assert old.run(*words).code != 0
+        old.failing.clear()
 
-    done = old.run("rejoin", f"127.0.0.1:{new.port + 3}", code)
+    done = old.run(*words)
 
     assert done.code == 0, done.stderr
     assert find_refusal(stolen) == "CERTIFICATE_REVOKED", "rejoin: a revoked certificate works again"
     wait_for(profile_path(old.agent).exists, "the agent's profile")
     assert find_refusal(old.agent) is None, "rejoin: the agent is locked out"
     assert is_accepted(old, made["gateway"]["secret"], CODES[22])
+
+    assert new.run("machine", "remove", "vpn-1").code == 0
+    assert old.run("rejoin", "--compare").code == 0
+    assert find_refusal(old.agent) == "CERTIFICATE_REVOKED", "rejoin: --compare has undone a later removal"

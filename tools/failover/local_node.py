@@ -51,6 +51,7 @@ from watchword.lookups import lookups
 from watchword.profile import load_profile
 
 _AGENT_REFUSED: Final = "agent-refused"  # a mark among the new files
+_REJOINING: Final = "rejoining"  # a mark in the node's directory, until the agent's certificate is checked
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,6 +68,11 @@ class LocalNode:
     @property
     def is_interrupted(self) -> bool:
         return (self.new_files / READY).exists()
+
+    @property
+    def is_rejoining(self) -> bool:
+        """Whether an interrupted rejoin has begun to replace the node's files, and no later failover has fenced it."""
+        return (self.node.directory / _REJOINING).exists() and not (self.node.directory / FENCED).exists()
 
     def load_keys(self) -> list[KeyEncryptionKey]:
         with service.credentials():
@@ -105,11 +111,20 @@ class LocalNode:
         if self._is_agent_refused(new):
             write_file(RealFiles(), self.new_files / _AGENT_REFUSED, b"")
 
-    def enroll_agent_if_refused(self, new: State) -> None:
-        """Let the agent enroll through the running node if the new state refuses its certificate."""
-        if self.host is not None and self._is_agent_refused(new):
+    def mark_rejoining(self) -> None:
+        """Only the agent needs this. Without one, `rejoin --compare` does all that is left after an interruption."""
+        if self.host is not None:
+            replace_file(self.node.directory / _REJOINING, b"")
+
+    def finish_rejoining(self, new: State) -> None:
+        """Let the agent enroll through the running node if the new cluster has removed or never knew this machine."""
+        if self.host is None:
+            return
+        if self._is_agent_refused(new):
             _delete_agent_profile(self.host)
             self.host.start(hosts.AGENT)
+        (self.node.directory / _REJOINING).unlink(missing_ok=True)
+        RealFiles().sync_directory(str(self.node.directory))
 
     def _is_agent_refused(self, new: State) -> bool:
         if self.host is None:

@@ -52,7 +52,7 @@ async def rejoin(place: LocalNode, session: Session, code: tuple[str, str] | Non
     `code` is a host of the new cluster with a join code. Without it, the profile must be an operator's there.
     """
     old = None
-    if not place.is_interrupted:
+    if not place.is_interrupted and not place.is_rejoining:
         try:
             token = await _get_join_token(place, session, code)
         except WatchwordError as error:
@@ -72,8 +72,11 @@ async def rejoin(place: LocalNode, session: Session, code: tuple[str, str] | Non
             if place.host is not None:
                 place.host.start(NODE)
             raise
-    with place.lock_directory():
-        kept = place.replace_files()
+    kept = place.find_kept_directory()
+    if place.is_interrupted or kept is None:  # otherwise an earlier attempt has replaced the files
+        with place.lock_directory():
+            place.mark_rejoining()
+            kept = place.replace_files()
     await place.start()
     name = place.node.options.name
     lines = [f"{name} has joined the new cluster. Its old files are kept in {kept}."]
@@ -85,7 +88,7 @@ async def rejoin(place: LocalNode, session: Session, code: tuple[str, str] | Non
     document = {"name": name, "config": str(place.node.path), "kept": str(kept)}
     async with _connect(place, session) as client:
         new = await _fetch_state(client)
-        place.enroll_agent_if_refused(new)  # the new cluster has removed this machine, or never knew it
+        place.finish_rejoining(new)
         old = old or _read_old_side(place, kept, session.output)
         compared, lines = await _offer_revocations(place, client, session.output, old, new, kept, repeat=repeat)
     session.output.answer(document | compared, *lines)
