@@ -144,7 +144,7 @@ def count_no_failures(patch: pytest.MonkeyPatch) -> None:
 
 
 def count_each_repetition(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr("cluster.state.sign_in.authentication.is_repeated", lambda *arguments: False)
+    patch.setattr("cluster.state.sign_in.authentication._has_failed_before", lambda *arguments: False)
 
 
 def call_a_sync_done_that_never_ran(patch: pytest.MonkeyPatch) -> None:
