@@ -18,7 +18,7 @@ from watchword import errors, runtime
 from watchword.calls import TIMEOUT_S_MAX, Stubs
 from watchword.credentials import CredentialFiles, Credentials
 from watchword.failover import ReconnectBudget
-from watchword.lookups import lookups
+from watchword.lookups import WAIT_S, lookups
 from watchword.shared_name import SharedName, name_in
 from watchword.transport import grpc_core
 from watchword.transport.choice import uses_grpc_core
@@ -78,14 +78,13 @@ class Connections:
     async def prepare(self, endpoints: Iterable[str] = ()) -> None:
         """Begin a call: check the process, and take up changed certificate files.
 
-        The first call also finds out whether DNS answers for those of `endpoints` that could do without it.
+        The first call also looks up the names in `endpoints`, since a `CoreChannel` can't wait for their addresses.
         """
         self.check()
         await self._shared_name.wait_for_start(self._start_s)
-        if not self._current:
-            remembered_names = [name for name in map(name_in, endpoints) if lookups.recall(name)]
-            if remembered_names:
-                await asyncio.gather(*map(lookups.resolve, remembered_names))
+        if not self._current and uses_grpc_core():
+            resolving = [lookups.resolve(name, WAIT_S) for name in map(name_in, endpoints) if name]
+            await asyncio.gather(*resolving, return_exceptions=True)  # the call reports a failed lookup
         if self.files is not None and time.monotonic() - self._read_at >= FILES_AGAIN_S:
             self._read_at = math.inf  # until this reading has ended
             with suppress(RuntimeError):  # Python starts no thread once the main one has ended

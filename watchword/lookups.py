@@ -56,7 +56,6 @@ class _Host:
     lookup: Future[None] | None = None  # the latest one
     began: float = -math.inf
     failure: str = ""  # of the latest lookup that has ended
-    was_slow: bool = False
 
 
 class Lookups:
@@ -106,11 +105,6 @@ class Lookups:
         """The last good addresses, if they may still be used."""
         entry = self._entry_for(host)
         return entry.addresses if has_tls or self._monotonic() < entry.without_tls_until else ()
-
-    def fallback(self, host: str) -> tuple[str, ...]:
-        """The last good addresses while DNS fails or is slow, for gRPC, which otherwise resolves the name itself."""
-        entry = self._entry_for(host)
-        return entry.addresses if entry.failure or entry.was_slow or self._is_overdue(host) else ()
 
     def failure(self, host: str) -> str:
         """Why the latest lookup has failed, or why there is no address yet. Empty if DNS has answered."""
@@ -172,7 +166,6 @@ class Lookups:
             entry.failure = ""
             entry.without_tls_until = self._monotonic() + WITHOUT_TLS_S
         finally:
-            entry.was_slow = not self._wait_s(host)
             lookup.set_result(None)
 
 

@@ -26,13 +26,13 @@ def split_endpoint(endpoint: str) -> tuple[str, str]:
     return host_and_port, address
 
 
-def target_of(endpoint: str, fallback: Sequence[str] = ()) -> tuple[str, str]:
+def target_of(endpoint: str, known: Sequence[str] = ()) -> tuple[str, str]:
     """Return gRPC's target, and the name to verify in the certificate (empty if that is the target).
 
-    `fallback` has the IP addresses to use instead of DNS.
+    `known` has the IP addresses to use instead of DNS.
     """
     named, address = split_endpoint(endpoint)
-    addresses = (address,) if address else fallback
+    addresses = (address,) if address else known
     port = named.rpartition(":")[2]
     if not addresses:
         return endpoint, ""

@@ -78,8 +78,8 @@ def is_confirmed_by(endpoints: Iterable[str], tls: TlsFiles) -> bool:
         channels = []
         for endpoint in endpoints:
             host = host_of(endpoint)
-            lookups.begin(host)  # if it hangs, the next call uses the remembered addresses
-            target, options = channel_to(endpoint, lookups.fallback(host))
+            lookups.begin(host)  # for the next call
+            target, options = channel_to(endpoint, lookups.recall(host))
             channels.append(stack.enter_context(grpc.secure_channel(target, credentials, options)))
         asked_ms = system_wall_ms()
         calls = [ClusterStub(channel).GetStatus.future(GetStatusRequest(), timeout=NODES_S) for channel in channels]

@@ -47,7 +47,7 @@ async def test_a_hanging_lookup_is_shared_and_its_late_answer_counts(resolver):
     assert await own.resolve(NAME) == (OLD,)
     resolver.answers.clear()
     assert await asyncio.gather(*(own.resolve(NAME) for _ in range(100))) == [(OLD,)] * 100
-    assert own.resolve_blocking(NAME) == own.fallback(NAME) == (OLD,)
+    assert own.resolve_blocking(NAME) == own.recall(NAME) == (OLD,)
     hanging, resolver.answer = own.begin(NAME), NEW
     resolver.answers.set()
     hanging.result()

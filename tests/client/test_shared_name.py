@@ -1,8 +1,9 @@
-"""A profile with one DNS name for all nodes. The name is localhost, which the C core resolves to the first node."""
+"""A profile with one DNS name for all nodes. The name is localhost, whose real address is that of the first node."""
 
 import asyncio
 import socket
 from contextlib import nullcontext
+from dataclasses import replace
 from itertools import chain, repeat
 from unittest.mock import Mock
 
@@ -110,6 +111,19 @@ async def test_the_name_is_looked_up_again_after_a_failure(fake_cluster, monkeyp
         assert socket.getaddrinfo.call_count == asked
         record(monkeypatch, "127.0.0.1", "127.0.0.2")
         assert (await (verifier if is_stream else client).verify("alice", "alice")).accepted
+
+
+@pytest.mark.parametrize("further", [(), ("127.0.0.1:1",)], ids=["one endpoint", "several"])
+async def test_the_systems_resolver_decides_from_the_first_call_on(fake_cluster, monkeypatch, further):
+    """The C core's own resolver would wait for silent name servers, even for a name in /etc/hosts."""
+    first, second, profile = two_nodes(fake_cluster)
+    record(monkeypatch, "127.0.0.2")
+    monkeypatch.setattr(lookups, "_hosts", {})
+    for module in ("lookups", "connections"):
+        monkeypatch.setattr(f"watchword.{module}.WAIT_S", 10.0)  # the machine may be busy
+    async with Client(replace(profile, endpoints=(*profile.endpoints, *further))) as client:
+        await client.get_statuses()
+    assert (len(first.requests), len(second.requests)) == (0, 1), "another resolver has chosen the address"
 
 
 async def test_an_address_needs_a_certificate_for_the_name(fake_cluster, monkeypatch):

@@ -36,6 +36,11 @@ _ROWS = (
         "client/test_shared_name.py::test_an_address_needs_a_certificate_for_the_name",
         "DID NOT RAISE",
     ),
+    (
+        ("are_resolved_by_grpc", grpc_core.CoreChannel.__init__, "lookups.recall(self._name)", "()"),
+        "client/test_shared_name.py::test_the_systems_resolver_decides_from_the_first_call_on",
+        "another resolver has chosen the address",
+    ),
 )
 
 MUTANTS = tuple(

@@ -53,26 +53,26 @@ _NEVER_CONNECTED: Final = re.compile(
 )
 
 
-def channel_to(endpoint: str, fallback: Sequence[str]) -> tuple[str, tuple[tuple[str, int | str], ...]]:
-    """The target and the options of a channel. Also at a `fallback` address, TLS checks the endpoint's name."""
-    target, named = target_of(endpoint, fallback)
+def channel_to(endpoint: str, addresses: Sequence[str]) -> tuple[str, tuple[tuple[str, int | str], ...]]:
+    """The target and the options of a channel. Also at one of `addresses`, TLS checks the endpoint's name."""
+    target, named = target_of(endpoint, addresses)
     return target, (*CHANNEL_OPTIONS, ("grpc.default_authority", named)) if named else CHANNEL_OPTIONS
 
 
 class CoreChannel:
     """A `Channel` on the C core.
 
-    The core looks up a name itself, and forgets its addresses if DNS fails. So while DNS fails, a channel that is not
-    connected gives way to one for the name's last good addresses.
+    The core's own resolver forgets a name's addresses if DNS fails, and waits for DNS even if /etc/hosts has the name.
+    So it gets the name only while no address is known. A channel that is not connected gives way when they change.
     """
 
     def __init__(self, endpoint: str, credentials: Credentials) -> None:
         self._name = name_in(endpoint)
         if self._name:
             lookups.begin(self._name, LOOKUP_AGAIN_S)
-        fallback = lookups.fallback(self._name)
-        self._fallback = frozenset(fallback)
-        target, options = channel_to(endpoint, fallback)
+        addresses = lookups.recall(self._name)
+        self._addresses = frozenset(addresses)
+        target, options = channel_to(endpoint, addresses)
         tls = grpc.ssl_channel_credentials(credentials.ca, credentials.key, credentials.certificate)
         self._channel = grpc.aio.secure_channel(target, tls, options=options)
         runtime.use.add(self._channel)
@@ -90,7 +90,7 @@ class CoreChannel:
         if not self._name or self._channel.get_state() is grpc.ChannelConnectivity.READY:
             return False
         lookups.begin(self._name, LOOKUP_AGAIN_S)
-        return self._fallback != frozenset(lookups.fallback(self._name))
+        return self._addresses != frozenset(lookups.recall(self._name))
 
     async def close(self) -> None:
         await self._channel.close()
