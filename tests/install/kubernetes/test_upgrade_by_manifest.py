@@ -12,9 +12,6 @@ def apply(admin, file, tag):
 def test_an_upgrade_costs_no_sign_in_and_no_restorable_time(admin):
     admin.run("new_secret watchword")
     apply(admin, HERE / PREVIOUS / "kubernetes.yaml", PREVIOUS)
-    admin.add_to_site(
-        '[nodes]\ncertificate_names = ["watchword-grpc.mfa.svc"]\n[backups]\ndirectory = "/backups/watchword"'
-    )
     admin.start_front_end()
     admin.until_healthy()
     before = admin.answer("status")
