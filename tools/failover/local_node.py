@@ -71,7 +71,7 @@ class LocalNode:
 
     @property
     def is_rejoining(self) -> bool:
-        """Whether an interrupted rejoin has begun to replace the node's files, and no later failover has fenced it."""
+        """Whether an earlier rejoin is unfinished. A node that has been fenced since then must begin again."""
         return (self.node.directory / _REJOINING).exists() and not (self.node.directory / FENCED).exists()
 
     def load_keys(self) -> list[KeyEncryptionKey]:
@@ -112,12 +112,12 @@ class LocalNode:
             write_file(RealFiles(), self.new_files / _AGENT_REFUSED, b"")
 
     def mark_rejoining(self) -> None:
-        """Only the agent needs this. Without one, `rejoin --compare` does all that is left after an interruption."""
+        """Record that a rejoin has begun, so that a second attempt continues it. Only installed machines need this."""
         if self.host is not None:
             replace_file(self.node.directory / _REJOINING, b"")
 
     def finish_rejoining(self, new: State) -> None:
-        """Let the agent enroll through the running node if the new cluster has removed or never knew this machine."""
+        """Enroll the agent again if the new cluster refuses its certificate, and record that the rejoin has ended."""
         if self.host is None:
             return
         if self._is_agent_refused(new):

@@ -54,7 +54,7 @@ _NEVER_CONNECTED: Final = re.compile(
 
 
 def channel_to(endpoint: str, addresses: Sequence[str]) -> tuple[str, tuple[tuple[str, int | str], ...]]:
-    """The target and the options of a channel. Also at one of `addresses`, TLS checks the endpoint's name."""
+    """The target and the options of a channel. TLS checks the endpoint's name even if `addresses` are given."""
     target, named = target_of(endpoint, addresses)
     return target, (*CHANNEL_OPTIONS, ("grpc.default_authority", named)) if named else CHANNEL_OPTIONS
 
