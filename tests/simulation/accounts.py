@@ -37,6 +37,7 @@ from cluster.state.users.commands import (
     RestoreUser,
     UnlockUser,
 )
+from factors.lockout import LONG_LOCK_FROM
 from factors.otp import Otp, code_at, step_at
 from factors.passcode import normalise
 from factors.recovery import canonical, fingerprint
@@ -46,6 +47,7 @@ from tests.simulation.world import Violation
 
 COUNTED = {Reason.WRONG, Reason.REPLAYED, Reason.TOO_OLD}
 RETYPED_MS = 120_000  # after a token's last use, its used codes are no failure
+LONG_LOCKS_ON = 15  # the rise to this command version turns `long_locks` on
 DRIFT_SEARCHED = 150  # time steps; more than a resynchronisation can move a token's clock
 PEOPLE = (
     Verify,
@@ -93,10 +95,14 @@ class Device:
 
 @dataclass(slots=True)
 class Account:
-    """A user. `failures`: the failed attempts that may still count towards a lockout, with time and passcode."""
+    """A user. `failures`: the failed attempts that may still count towards a lockout, with time and passcode.
+
+    `streak`: the passcodes of the failed attempts that may count towards a long lock.
+    """
 
     enabled: bool = True
     failures: list[tuple[int, Passcode | None]] = field(default_factory=list)
+    streak: list[Passcode | None] = field(default_factory=list)
     locked_until_ms: int = 0
     is_counted: bool = True  # False after an attempt that may or may not have been a failure
     pin: PinHash | None = None
@@ -186,6 +192,7 @@ class Accounts:
             case UnlockUser(user_id):
                 account = self._accounts[user_id]
                 account.failures, account.locked_until_ms, account.is_counted = [], 0, True
+                account.streak.clear()
             case SetPin(user_id, must_change):
                 self._set_pin(stamp_ms, user_id, generated, must_change=must_change)
             case IssueRecoveryCodes(user_id):
@@ -242,7 +249,8 @@ class Accounts:
         if not account.enabled:
             return
         locked = stamp_ms < account.locked_until_ms
-        if account.is_counted and locked != (reason is Reason.LOCKED):
+        may_have_long_lock = len(account.streak) >= LONG_LOCK_FROM and reason is Reason.LOCKED
+        if account.is_counted and locked != (reason is Reason.LOCKED) and not may_have_long_lock:
             raise Violation(f"{user_id} is {'' if locked else 'not '}locked, but got {reason.name}")
         since = stamp_ms - self.settings.lockout_window_ms
         account.failures = [failure for failure in account.failures if failure[0] > since]
@@ -254,10 +262,13 @@ class Accounts:
             self._accept(stamp_ms, command, result, account, call)
         elif reason in COUNTED and not repeated:
             is_late = self._is_late(stamp_ms, result)
-            if is_late is None:
+            # A passcode counts only once in a streak, and the model doesn't follow all that shortens a streak.
+            if is_late is None or (passcode is not None and passcode in account.streak):
                 account.is_counted = False
             elif not is_late:
                 self._count(stamp_ms, account, passcode)
+            if not is_late and self.command_version >= LONG_LOCKS_ON:
+                account.streak.append(passcode)
             if account.is_counted:
                 self._check_rejection(stamp_ms, command, account)
 
@@ -294,6 +305,7 @@ class Accounts:
         account.failures, account.locked_until_ms, account.is_counted = [], 0, True
         if result.token_id in self._devices:
             self._devices[result.token_id].used_ms = stamp_ms
+            account.streak.clear()
         pin = account.pin if self.settings.oath_pin == OathPin.REQUIRED else None
         if (pin is None) != isinstance(command, Verify):
             raise Violation(f"{command.user_id} was accepted by {type(command).__name__}; has a PIN: {pin is not None}")
