@@ -211,6 +211,73 @@ async def test_reverted_nodes_sign_nobody_in_until_a_failover_goes_on_with_the_l
     assert (states.get("only-later"), states["leaver"]) == ("enabled", "disabled")
 
 
+async def revert_and_overtake(cluster, tmp_path, *, keeps_journal):
+    """Revert a single node, let its log grow beyond the folder's, and stop it. Each history gets changes of its own."""
+    node = cluster.node(1)
+    cluster.kill(1)
+    use_folder(cluster, share := tmp_path / "share", [1])
+    if not keeps_journal:
+        with (node / "watchword.toml").open("a") as file:
+            file.write("[snapshots]\ngenerations = 1\n")
+    cluster.restart(1)
+    until(cluster, "serving", 1)
+    run(cluster, "user", "add", "leaver")
+    await until_archived(cluster, share)
+    cluster.kill(1)
+    shutil.copytree(node, tmp_path / "snapshot")
+    cluster.restart(1)
+    until(cluster, "serving", 1)
+    run(cluster, "user", "add", "only-later")
+    await until_archived(cluster, share)
+
+    cluster.kill(1)
+    shutil.rmtree(node)
+    shutil.copytree(tmp_path / "snapshot", node)
+    for restart in range(2):  # a node removes the journal of an earlier start when it writes a data file
+        process = cluster.restart(1)
+        until(cluster, "reverted", 1)
+        async with cluster.client() as client:
+            await client.disable_user("leaver")
+            for number in range(50):
+                await client.add_user(f"since-the-revert-{restart}-{number}")
+        assert process.end() == 0
+
+
+def histories_kept(cluster):
+    """The state of a user whom the folder has, and of one whom the reverted node has disabled; and its new users."""
+    states = {each["user_id"]: each["state"] for each in run(cluster, "user", "list")["users"]}
+    return states.get("only-later"), states["leaver"], [each for each in states if each.startswith("since-")]
+
+
+@pytest.mark.parametrize("keeps_journal", [True, False])
+async def test_a_failover_goes_on_with_the_folder_although_the_reverted_log_is_longer(start, tmp_path, keeps_journal):
+    cluster = start("--nodes", "1")
+    await revert_and_overtake(cluster, tmp_path, keeps_journal=keeps_journal)
+
+    run(cluster, "failover", "--dir", cluster.node(1), "--yes")
+
+    cluster.restart(1)
+    until(cluster, "serving", 1)
+    assert histories_kept(cluster) == ("enabled", "disabled", [])
+
+
+@pytest.mark.parametrize("keeps_journal", [True, False])
+async def test_a_restore_does_not_continue_the_folder_with_a_reverted_node(start, tmp_path, keeps_journal):
+    cluster = start("--nodes", "1")
+    await revert_and_overtake(cluster, tmp_path, keeps_journal=keeps_journal)
+    node = cluster.node(1)
+    node.rename(f"{node}.old")
+    options = ("--dir", node, "--kek", cluster.directory / "kek.key")
+
+    refused = command(cluster, "restore", tmp_path / "share", *options)
+    assert (refused.returncode, "has later changes" in refused.stderr) == (1, True), refused.stderr
+    restore(cluster, tmp_path / "share", node, "--only-this-source")
+
+    cluster.restart(1)
+    until(cluster, "serving", 1)
+    assert histories_kept(cluster) == ("enabled", "disabled", [])
+
+
 @pytest.mark.timed
 def test_a_missing_share_delays_a_start_by_ten_seconds_at_most(start, tmp_path):
     cluster = start("--nodes", "1")

@@ -6,13 +6,13 @@ doesn't continue theirs, and the failover must read it in their place.
 
 from dataclasses import replace
 
-from cluster.node.backup.log_positions import LogPoint
 from cluster.node.errors import NodeError
 from cluster.node.restore.histories import HistorySelector
 from cluster.node.restore.state_copy import RecoveredState
 from cluster.state.members.foreign_entries import foreign_entry
 from datastore.errors import DatastoreError
 from tools.output import Output
+from tools.restore.later_histories import point_of
 from tools.restore.offsite_fetcher import RecoveryTarget
 from tools.restore.preparation import open_source, read_state
 from tools.restore.request import RestoreRequest
@@ -34,8 +34,7 @@ def choose_source(
     )
     if request.node_folder is None:
         raise FailedPrecondition("this node has no backup folder with the later data", advice=advice)
-    through = LogPoint(foreign.index, foreign.term, foreign.stamp_ms or None, foreign.digest)
-    choice = HistorySelector(own.identity.name, own.identity.cluster_id, through=through)
+    choice = HistorySelector(own.identity.name, own.identity.cluster_id, through=point_of(foreign))
     from_folder = replace(request, source=request.node_folder, wanted=RecoveryTarget(choice=choice))
     output.note(f"The nodes were reverted to snapshots. Going on with the later data in {request.node_folder}.")
     try:

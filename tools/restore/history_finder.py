@@ -19,12 +19,15 @@ from cluster.node.configuration.options import load_configuration
 from cluster.node.errors import DataRefusedError, NodeError
 from cluster.node.events.earlier_trails import KEPT_PREFIX
 from cluster.node.restore.archive_source import ARCHIVE, UNREAD_INCARNATIONS_MAX
-from cluster.node.restore.history_replay import HistoryFiles, list_folder_histories, list_node_history
+from cluster.node.restore.history_replay import HistoryFiles, HistoryReplay, list_folder_histories, list_node_history
 from cluster.node.restore.source import BACKUP, NODE
 from cluster.node.restore.state_copy import RecoveredState
+from cluster.state.core.errors import DamagedState
+from cluster.state.members.foreign_entries import ForeignEntry, foreign_entry
 from datastore.backups.files import retry_if_removed
 from datastore.errors import DatastoreError
 from datastore.files import FileVersion
+from datastore.recipients import OpeningKeys
 from tools.output import Output
 from tools.restore import files_with_timeout, memory
 from tools.restore.files_with_timeout import FilesWithTimeout
@@ -52,6 +55,7 @@ class HistoryFinder:
         self._problems: dict[Path, str] = {}
         self._timed_files: dict[Path, FilesWithTimeout] = {}
         self._searched_folders: set[Path] = set()
+        self._foreign_entries: dict[Path, ForeignEntry | None] = {}
 
     def search_known_places(self) -> None:
         """Search every place that is known before any later data is read."""
@@ -88,6 +92,17 @@ class HistoryFinder:
             memory.check_fits(needed_bytes, available_bytes)
         except memory.TooLittleMemory as error:
             raise DataRefusedError(error.message) from error
+
+    def read_foreign_entry(self, node: HistoryFiles) -> ForeignEntry | None:
+        """The entry of another history that a stopped node has recorded. The first call loads the node's state."""
+        if node.place not in self._foreign_entries:
+            replay = HistoryReplay([node], OpeningKeys(self.keys.keks), self.check_room, may_skip=True)
+            try:
+                last = replay.replay_to_end(None, lambda _state: None)
+            except DamagedState:
+                last = None  # the replay of its history reports that
+            self._foreign_entries[node.place] = foreign_entry(last.state) if last else None
+        return self._foreign_entries[node.place]
 
     def note_problem(self, place: Path, reason: str) -> None:
         """Note that a place could not be read completely. Its first reason is kept."""

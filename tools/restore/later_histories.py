@@ -49,7 +49,7 @@ from cluster.state.apply import State
 from cluster.state.break_in.records import open_break_in
 from cluster.state.codes_used_later import LaterTokenUse
 from cluster.state.members import reads as member_reads
-from cluster.state.members.foreign_entries import foreign_entry
+from cluster.state.members.foreign_entries import ForeignEntry, foreign_entry
 from cluster.state.members.origins import origins_of
 from cluster.state.members.records import Member, Origin
 from cluster.state.rekeyed_state import mark_secrets
@@ -207,11 +207,15 @@ class _LaterHistoryScan:
     # Step 1: select the histories that go on after the recovery point
 
     def _group_histories(self) -> list[list[HistoryFiles]]:
-        """Group the files that were found, oldest incarnation first. Those with the foreign entry stay apart."""
-        foreign = [part for part in self._finder.found if self._has_foreign_entry(part)]
+        """Group the files that were found, oldest incarnation first. The other side of a revert stays apart."""
+        foreign = [part for part in self._finder.found if self._is_other_side(part)]
         others = [part for part in self._finder.found if part not in foreign]
         groups = [*group_by_history(others), *group_by_history(foreign)]
         return sorted(groups, key=lambda parts: parts[0].history.counter)
+
+    def _is_other_side(self, part: HistoryFiles) -> bool:
+        """Whether a record shows that these files and the restored state are on different sides of a revert."""
+        return self._has_foreign_entry(part) or self._is_reverted_node(part)
 
     def _has_foreign_entry(self, part: HistoryFiles) -> bool:
         """Whether a folder has the history that the cluster has recorded as another one, as after a revert.
@@ -221,7 +225,23 @@ class _LaterHistoryScan:
         entry = self._foreign_entry
         if entry is None or part.is_node or part.history.incarnation != self._own.name:
             return False
-        return part.history.passes_through(LogPoint(entry.index, entry.term, entry.stamp_ms or None, entry.digest))
+        return part.history.passes_through(point_of(entry))
+
+    def _is_reverted_node(self, part: HistoryFiles) -> bool:
+        """Whether a node has recorded the source's history as another one.
+
+        That is asked only if the node's journal begins after the recovery point. Otherwise its entries show it.
+        """
+        if not part.is_node or self._foreign_entry is not None or part.history.incarnation != self._own.name:
+            return False
+        index = self._recovery_point.index
+        if part.last_index <= index or part.has_entries_from(index):
+            return False
+        entry = self._finder.read_foreign_entry(part)
+        if entry is None:
+            return False
+        in_source = (each.history for each in self._finder.found if each.place == self._source.path)
+        return any(each.incarnation == self._own.name and each.passes_through(point_of(entry)) for each in in_source)
 
     def _select_later_histories(self) -> list[list[HistoryFiles]]:
         return [parts for parts in self._histories if self._is_later(parts)]
@@ -250,7 +270,7 @@ class _LaterHistoryScan:
 
     def _is_restored_history(self, parts: HistoryParts) -> bool:
         """Whether the recovery point can lie in this history."""
-        if any(map(self._has_foreign_entry, parts)):
+        if any(map(self._is_other_side, parts)):
             return False
         at = self._recovery_point
         point = LogPoint(at.index, at.term, at.stamp_ms, at.running_digest)
@@ -533,6 +553,10 @@ class _LaterHistoryScan:
             for part in parts:
                 if part.place != self._source.path and (part.history.counter, part.last_index) > restored:
                     yield part
+
+
+def point_of(entry: ForeignEntry) -> LogPoint:
+    return LogPoint(entry.index, entry.term, entry.stamp_ms or None, entry.digest)
 
 
 def _origin_of(parts: HistoryParts) -> Origin | None:

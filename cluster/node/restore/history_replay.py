@@ -15,7 +15,7 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from cluster.node.backup.log_positions import ENTRIES_AT_EACH_END, LogFile, points_of
+from cluster.node.backup.log_positions import LogFile, points_of
 from cluster.node.directory import journal_directory
 from cluster.node.errors import NodeError
 from cluster.node.progress import OnProgress, no_progress
@@ -65,6 +65,10 @@ class HistoryFiles:
         if self.history.incarnation != other.history.incarnation:
             return False
         return all(self.history.line.admits(point) for piece in other.history.pieces for point in piece.points)
+
+    def has_entries_from(self, index: int) -> bool:
+        """Whether the place's entries begin at or before this one."""
+        return any(piece.points[0].index <= index for piece in self.history.pieces if not piece.is_backup)
 
     def list_key_ids(self) -> Iterator[tuple[int, tuple[str, ...]]]:
         """The keys in the headers, by log index.
@@ -159,10 +163,10 @@ def _list_with_journal(
     journal = journal_directory(directory)
     journal_error = None
     try:
-        last_entries = read_log(files, journal, identity, keys).entries[-ENTRIES_AT_EACH_END:]
-        if last_entries:
-            journal_end = LogFile(journal, tuple(points_of(last_entries)), False)
-            history = histories_of(history, [*history.pieces, journal_end])[0]
+        # Every entry counts. The last ones of a reverted node contradict nothing once it has passed the folder's end.
+        points = tuple(points_of(read_log(files, journal, identity, keys).entries))
+        if points:
+            history = histories_of(history, [*history.pieces, LogFile(journal, points, is_backup=False)])[0]
     except DatastoreError as error:
         journal_error = error
     last_index = max(history.last_index, data_files[-1].index)

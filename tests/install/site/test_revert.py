@@ -113,7 +113,8 @@ def test_a_restore_brings_back_the_folders_history(company: Company) -> None:
     bob = Token(first, "bob")
     with forgotten(company):
         first.run(f"watchword user disable bob@{DOMAIN}")
-    restore = f"watchword restore --kit /share/{KIT} /mnt/backups"
+    first.run("watchword user add since-the-second-revert")
+    restore = f"watchword restore --kit /share/{KIT} /mnt/backups --only-this-source"
     first.run("watchword leave --force --yes")
     refused = first.attempt(restore, site.passphrase)
     assert (refused.returncode, "the old site is still running" in refused.stderr) == (1, True), refused
@@ -125,7 +126,8 @@ def test_a_restore_brings_back_the_folders_history(company: Company) -> None:
     assert "This does not prove that the old site has stopped" in screen
     site.join(screen)
     wait_for(lambda: is_well(site), "backups without a problem", pause_s=2)
-    assert first.run("watchword user list").count("last-before-") == 1
+    users = first.run("watchword user list")
+    assert ("last-before-the-revert" in users, "since-the-second-revert" in users) == (True, False), screen
     for _ in range(20):
         bob.code()
     assert site.gateway.sign_in("bob", bob.code) == REJECTED
