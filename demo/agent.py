@@ -111,13 +111,13 @@ class DevelopmentAgent(DevelopmentProgram):
         text = f"# Written at each start of `watchword up`.\n{tomli_w.dumps(options | further)}"
         (self.directory / OPTIONS_FILE).write_text(text, encoding="utf-8")
 
-    def is_ready(self) -> bool:
+    async def is_ready(self) -> bool:
         """Whether the agent has dealt with the present site, or has ended."""
         with suppress(BlockingIOError):
             self.has_started = self.has_started or bool(self.notifications.recv(256))
         if self.has_started and not self.has_taken_site:
             with suppress(WatchwordError):
-                self.has_taken_site = asyncio.run(self._has_taken_site())
+                self.has_taken_site = await self._has_taken_site()
         return self.has_taken_site or self.has_ended()
 
     async def _has_taken_site(self) -> bool:

@@ -166,9 +166,9 @@ class DevelopmentCompany(DevelopmentProgram):
                 process.terminate()
             await process.wait()
 
-    def is_ready(self) -> bool:
+    async def is_ready(self) -> bool:
         address = self.place.layout.directory_server
-        return self.has_ended() or (is_listening(address.host, address.port) and asyncio.run(self._has_settled()))
+        return self.has_ended() or (is_listening(address.host, address.port) and await self._has_settled())
 
     async def _has_settled(self) -> bool:
         """Whether the users are there, and `status` no longer warns that a node is alone in the backup folder."""

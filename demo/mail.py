@@ -51,7 +51,7 @@ class DevelopmentMail(DevelopmentProgram):
             async with await asyncio.start_server(server.serve, self.address.host, self.address.port, limit=LINE_MAX):
                 await stopped.wait()
 
-    def is_ready(self) -> bool:
+    async def is_ready(self) -> bool:
         return self.has_ended() or is_listening(self.address.host, self.address.port)
 
     def lines(self) -> list[str]:

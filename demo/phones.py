@@ -74,7 +74,7 @@ class DevelopmentPhones(DevelopmentProgram):
 
             return asyncio.run(run(self.place, self.demo, self.ready.set, tell))
 
-    def is_ready(self) -> bool:
+    async def is_ready(self) -> bool:
         return self.ready.is_set() or self.has_ended()
 
     def lines(self) -> list[str]:

@@ -74,7 +74,7 @@ class DevelopmentProgram(ABC):
         """Run in the child process until SIGTERM, and return the exit code."""
 
     @abstractmethod
-    def is_ready(self) -> bool:
+    async def is_ready(self) -> bool:
         """Whether it can be used, or has ended."""
 
     @abstractmethod

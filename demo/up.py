@@ -329,7 +329,8 @@ class DevelopmentCluster:
 
     def run(self, stop: StopRequest) -> None:
         """Wait until `stop` is set, or until no node runs any more."""
-        self._wait_until_ready(stop)
+        with asyncio.Runner() as runner:
+            self._wait_until_ready(stop, runner)
         while (self._running or self._killed) and not self._has_crashed and not stop.wait(POLL_S):
             self._report_ended_nodes()
             if self._demo:
@@ -349,7 +350,8 @@ class DevelopmentCluster:
             if process is not None and process.pid is not None and process.exitcode is None:
                 os.kill(process.pid, signal.SIGHUP)
 
-    def _wait_until_ready(self, stop: StopRequest) -> None:
+    def _wait_until_ready(self, stop: StopRequest, runner: asyncio.Runner) -> None:
+        """All checks share one event loop: gRPC prints a traceback if a call that timed out outlives its loop."""
         began = told = time.monotonic()
         deadline = began + READY_S
         while self._running and not stop.made:
@@ -359,8 +361,7 @@ class DevelopmentCluster:
             if self._demo and time.monotonic() >= told + PROGRESS_S:
                 told = time.monotonic()
                 print(f"  still starting ({told - began:.0f} s)", flush=True)
-            is_ready = all(each.is_ready() for each in self._programs) and asyncio.run(self._is_ready())
-            if is_ready and (self._demo is None or self._demo.web.answers()):
+            if runner.run(self._is_ready()) and (self._demo is None or self._demo.web.answers()):
                 self._print_first_steps()
                 return
             if time.monotonic() > deadline:
@@ -371,7 +372,10 @@ class DevelopmentCluster:
             stop.wait(POLL_S)
 
     async def _is_ready(self) -> bool:
-        """Whether all nodes that run serve clients."""
+        """Whether all programs can be used, and all nodes that run serve clients."""
+        for each in self._programs:
+            if not await each.is_ready():
+                return False
         endpoints = {str(self._configurations[name].client) for name in self._running}
         async with InternalClient(load_profile(self._place.profile), timeout_s=2.0) as client:
             statuses = await client.get_statuses()
