@@ -125,7 +125,9 @@ def test_an_untouched_program_signs_in_after_each_of_two_restores_from_a_snapsho
             each.run(f"{from_manual('restore.md', 'leave')} --yes")
         command = f"watchword restore --kit /share/{KIT} /share/snapshot --at {at}"
         (site.lab.folder / "restore.screen").write_text(screen := typed(first, command, {"": site.passphrase}))
-        assert (f"bob@{DOMAIN} was disabled" in screen, "names /mnt/backups" in screen) == (True, True), screen
+        kept = screen.partition("that stay in force")[2]
+        assert ("1 user disabled" in kept, "names /mnt/backups" in screen) == (True, True), screen
+        assert f"bob@{DOMAIN}\tdisabled" in first.run("watchword user list")
         site.join(screen)
         site.settle(3)
         assert not any(map(is_accepted, used))
