@@ -210,6 +210,10 @@ async def test_reverted_nodes_sign_nobody_in_until_a_failover_goes_on_with_the_l
     states = {each["user_id"]: each["state"] for each in run(cluster, "user", "list")["users"]}
     assert (states.get("only-later"), states["leaver"]) == ("enabled", "disabled")
 
+    cluster.kill(2)
+    rejoined = run(cluster, "rejoin", "--dir", cluster.node(2), "--yes")
+    assert rejoined["revocations"] == [], "what the reverted node has never had, it has not revoked"
+
 
 async def revert_and_overtake(cluster, tmp_path, *, keeps_journal):
     """Revert a single node, let its log grow beyond the folder's, and stop it. Each history gets changes of its own."""

@@ -19,7 +19,8 @@ from cluster.state.core.names import client_name
 from cluster.state.core.parts import content_of
 from cluster.state.core.records import Role as StaffRole
 from cluster.state.core.store import SINGLE
-from cluster.state.members.origins import origins_of
+from cluster.state.members.foreign_entries import FOREIGN_ENTRIES, foreign_entry
+from cluster.state.members.origins import key_of, origins_of
 from cluster.state.members.records import FAILOVER
 from cluster.state.site.records import HEAD, MACHINES, REVISIONS, SECRETS, Revision
 from cluster.state.site.revisions import head_of
@@ -69,6 +70,18 @@ class _Sides:
 
 
 def last_shared_ms(old: State, new: State) -> int:
+    """Return the last moment that both sides have in common.
+
+    If the old side was reverted to snapshots and the new one went on with the folder, they parted at the snapshots.
+    """
+    recovered_ms = _find_last_recovered_ms(old, new)
+    foreign = foreign_entry(old)
+    if foreign is None or new.read(FOREIGN_ENTRIES, key_of(old.identity.incarnation_counter)) is not None:
+        return recovered_ms
+    return min(recovered_ms, foreign.parted_ms)
+
+
+def _find_last_recovered_ms(old: State, new: State) -> int:
     """Return the last moment that both sides have in common, as far as their failovers or the restore say."""
     new_failover = new.read(FAILOVER, SINGLE)
     old_failover = old.read(FAILOVER, SINGLE)
