@@ -65,9 +65,9 @@ async def test_jndi_searches_from_the_root_of_a_domain(directory, start, tmp_pat
         account = (directory.names[0], f"{DOMAIN_PASSWORD},{code(counter)}")
         return output_of(*java, f"ldap://127.0.0.1:{proxy.port}", *account, directory.base, "(cn=alice)")
 
-    async with start(ldap=ldap, allow_plain=True) as proxy:
+    async with start(ldap=ldap, allow_plain=True, referrals=True) as proxy:
         assert "PartialResultException" in (await search(proxy, 0))[1]
-    async with start(ldap=ldap, allow_plain=True, referrals=False) as proxy:
+    async with start(ldap=ldap, allow_plain=True) as proxy:
         result, output = await search(proxy, 1)
         assert (result, directory.names[0] in output) == (0, True), output
         _, root = await output_of("ldapsearch", "-x", "-H", f"ldap://127.0.0.1:{proxy.port}", "-b", "", "-s", "base")
