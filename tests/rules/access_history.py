@@ -385,7 +385,8 @@ class AccessHistory:
         if account := self._account_of(name):  # otherwise, the name still belongs to the user of a deleted account
             self._in_directory(account)
         await self._judge()
-        await self.enroll(name)
+        if name in self._tokenless:  # a user with a device gets no link
+            await self.enroll(name)
 
     async def import_leaver(self) -> Account:
         account = await self.hire()
@@ -447,12 +448,12 @@ class AccessHistory:
         return str(written(self._folder / "change.toml", tomli_w.dumps(tables)))
 
     async def _run(self, *words: str, connector_runs: bool = True) -> dict[str, Any] | None:
-        """The command's answer. None if it has refused an ambiguous name."""
+        """The command's answer. None if it has refused an ambiguous name, or a denial of a group that is missing."""
         self._printed()
         async with self._with_connector(connector_runs):
             code = await self.org.command(*words, "--yes", "--json")
         out, errors = self._printed()
-        if code and "revert" not in words and "GROUP_AMBIGUOUS" in errors:
+        if code and "revert" not in words and ("GROUP_AMBIGUOUS" in errors or "would deny no one" in errors):
             return None
         assert code == 0, errors
         answer = json.loads(out)
