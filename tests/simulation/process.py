@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, cast
 from structlog.typing import FilteringBoundLogger
 
 from cluster.node.clock import NodeClock
-from cluster.node.consensus.compaction import compaction_index
+from cluster.node.consensus.compaction import FILLING_BYTES, compaction_index
 from cluster.node.consensus.file_keys import FileKeys
 from cluster.node.consensus.journal_syncer import JournalSyncer
 from cluster.node.consensus.members import CHECK_S, Members
@@ -37,7 +37,9 @@ if TYPE_CHECKING:
     from tests.simulation.machine import Machine
 
 LIMITS = ProposerLimits(queue_commands_max=200)
-FILLING_BYTES = 20_000
+# During the faults, the leader soon drops what a follower needs. Afterward it has the product's limit: with this one,
+# a follower behind a slow link would need one snapshot after another.
+FAULTY_FILLING_BYTES = 20_000
 FILE_S = (0.0005, 0.05)  # how long one piece of work on data files takes
 
 
@@ -345,7 +347,7 @@ class Process:
             self.data_files.current.position.index,
             self._machine.odds.tail_bytes,
             min((index for index in needed if index is not None), default=None),
-            FILLING_BYTES,
+            FILLING_BYTES if self._machine.faults_ended else FAULTY_FILLING_BYTES,
         )
         if index > self.journal.base_index:
             self.journal.compact(index)

@@ -52,7 +52,7 @@ def leave_gaps(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(backups, "SCHEDULED_S", (60.0, 60.0))
     patch.setattr(backups, "INTERVALS_S", (2.0,))
     patch.setattr(backups, "MOUNT_TROUBLED", 0.0)
-    patch.setattr(process, "FILLING_BYTES", 0)
+    patch.setattr(process, "FAULTY_FILLING_BYTES", 0)
     patch.setattr(Archiver, "wants_backup", property(lambda self: False, lambda self, wanted: None), raising=False)
 
 
