@@ -18,8 +18,10 @@ from tests.support.directory.hidden import COMPATIBLE, Connector, binary, domain
 from tests.support.directory.servers import modification
 from tests.support.directory.site import Site
 from tests.support.end_to_end.running import SECRET_BYTES, Cluster, code
+from tests.support.first_factor.directory import passkey_of
 from tests.support.first_factor.wiki import Wiki, is_in, says
-from watchword.v1.administration_pb2 import TOKEN_TYPE_HOTP
+from tests.support.services.site import CSR, leaf_of
+from watchword.v1.administration_pb2 import ROLE_FRONTEND, ROLE_SESSIONS, TOKEN_TYPE_HOTP
 from watchword.v1.settings_pb2 import Settings
 
 __all__ = ["domain"]
@@ -70,7 +72,7 @@ async def test_two_hundred_wrong_passwords_do_not_lock_the_account(domain, tmp_p
 
 async def test_the_state_of_the_account_counts_before_the_next_synchronization(domain, org, tmp_path):
     await Connector(org, tmp_path, samba.READER_PASSWORD, active_directory(domain)).sync()
-    device, _ = await org.add_passkey(await org.session_by_link(USER))
+    device = await passkey_of(org, USER)
     await org.operator.set_settings(Settings(directory_lockout_threshold=100))  # so that each guess reaches Samba
     wiki = wiki_of(tmp_path, org.frontend, domain)
     domain.change(modification(ANNA, "pwdLastSet", "0"))
@@ -91,7 +93,8 @@ async def test_the_state_of_the_account_counts_before_the_next_synchronization(d
 async def test_a_session_waits_outside_the_logon_hours_and_outlasts_a_lockout(domain, org, tmp_path):
     await Connector(org, tmp_path, samba.READER_PASSWORD, active_directory(domain)).sync()
     await org.operator.add_token(USER, TOKEN_TYPE_HOTP, secret=SECRET_BYTES)
-    wiki = Wiki(wiki_of(tmp_path, org.frontend, domain).app, cookies=CookieJar())
+    with_sessions = await org.operator.add_client("pages", [ROLE_FRONTEND, ROLE_SESSIONS], CSR)
+    wiki = Wiki(wiki_of(tmp_path, org.client(leaf_of(with_sessions)), domain).app, cookies=CookieJar())
     direct = Directory(LdapOptions((domain.url,), bind_as="{user}", timeout_s=30), LdapAccess(domain.ca_file))
     prompt = await wiki.send(await wiki.arrive("shared"), user="anna", password=PASSWORD)
     assert is_in(await wiki.send(prompt, code=code(0)))
