@@ -138,12 +138,15 @@ async def test_new_applications_get_the_permanent_id_by_default(org, options, su
     assert stored["applications"]["new"]["subject"] == subject
 
 
-async def test_new_options_wait_for_every_machine(org):
+async def test_new_options_wait_for_every_machine(org, monkeypatch):
     agent = org.client(await org.machine("dmz"))
     await agent.report_machine(MachineReport(release=PREVIOUS))
     await changes.activate(org.operator, COMPLETE, 0)
-    with pytest.raises(FailedPrecondition, match=r"is new, and an earlier release runs on dmz"):
-        await changes.check_new_options(org.operator, NEW_OPTION)
+    tables = changes.services.validate_site_file(COMPLETE.encode())
+    with monkeypatch.context() as patch:  # as if this release knew the option
+        patch.setattr(changes.services, "validate_site_file", lambda _file: tables)
+        with pytest.raises(FailedPrecondition, match=r"is new, and an earlier release runs on dmz"):
+            await changes.activate(org.operator, NEW_OPTION, 1)
     with pytest.raises(FailedPrecondition, match="previous release"):
         await org.manage(NEW_OPTION)  # without the checks of the commands
     await agent.report_machine(MachineReport(release=__version__))

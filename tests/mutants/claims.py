@@ -26,7 +26,7 @@ _IN_A_ROW = "any_number_of_sign_ins_in_a_row_works", "a code was displaced"
 _ACR = "only_a_passkey_is_phishing_resistant", _TOLD
 _AMR = "amr_claims_only_what_happened", _TOLD
 _BARRED = "blocked_and_disabled_users_are_told_only_after_their_password", _TOLD
-_FRAUD = "fraud_is_reported_only_after_a_password_and_cancel_reports_nothing", "fraud was reported"
+_FRAUD = "fraud_is_reported_only_after_a_password_and_cancel_reports_nothing", "a report was offered"
 
 MUTANTS = tuple(
     Mutant(f"claims-{name}", GUARDS, editing(function, old, new), Test(_FILE + test), complaint)

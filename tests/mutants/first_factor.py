@@ -79,7 +79,8 @@ MUTANTS = (
     _row("repeated_form_is_free", try_password, "uuid4().hex", "password.encode().hex()", _BINDS),
     _row("portal_binds_to_others", _Allowance.reserve, "_is_name(self._user, account.name)", "True", _OWN),
     _row("portal_takes_namesake", portal_sign_ins._is_other_account, "return is_compared", "return False", _NAMESAKE),
-    _row("node_takes_new_options", site._packed_facts, "upgrades.oldest_in_use(state)", "None", _WAIT),
+    _row("node_takes_new_options", site._packed_facts, "upgrades.oldest_in_use(state)", "None", _WAIT,
+         "DID NOT RAISE"),
     _row("any_account", deciding.reserve_password_try, "not is_bound or", "", _BOUND),
     _row("passes_with_the_name", finishing.finish_sign_in, "if not cause", "if True", _NAME),
     _row("enrolls_the_next_user", around_factor._set_up, "if not await", "if False and await", _NAME),
@@ -132,7 +133,8 @@ MUTANTS = (
     _row("spraying_repeats", spraying.count_wrong_password, "< QUIET_MS", "< 0", _SPRAYING, "a false alert"),
     _row("service_retried", Connections._check_pause, "raise AccountRefused", "pass", _SERVICE, "too many binds"),
     _row("old_agent_ignored", upgrades.list_outdated_machines, "if release.startswith",
-         "if False and release.startswith", _WAIT),
-    _row("options_not_checked", changes.activate, "await check_new_options(client, text)", "pass", _WAIT),
+         "if False and release.startswith", _WAIT, "DID NOT RAISE"),
+    _row("options_not_checked", changes.activate, "await check_new_options(client, text)", "pass", _WAIT,
+         "a machine with the previous release"),
 )
 # fmt: on

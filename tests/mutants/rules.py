@@ -182,8 +182,14 @@ RULES = (
     _row(
         "unknown_address_escapes",
         EXEMPTS,
-        editing(deciding.decide, "unknown_networks & index.denying", "0"),
+        editing(deciding.decide, "0 if address else index.with_networks", "0"),
         _ADDRESS,
+    ),
+    _row(
+        "unknown_address_escapes_in_old_logs",
+        EXEMPTS,
+        editing(deciding.decide, "unknown_networks & index.denying", "0"),
+        "enforcement:the_lenient_setting",
     ),
     _row(
         "address_of_a_proxy",

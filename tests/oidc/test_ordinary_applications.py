@@ -303,6 +303,7 @@ async def test_fraud_is_reported_only_after_a_password_and_cancel_reports_nothin
     assert (says(page, "Manage devices"), says(unproved, "Cancel"), says(unproved, "wasn’t me")) == (True, True, False)
     for answer in (await wiki.send(page, cancel="1"), await wiki.send(unproved, not_me="1")):
         assert not org.node.state.count(FRAUD_REPORTS), "fraud was reported"
+        assert not says(answer, "Report sign-in"), "a report was offered"
         assert flow.answer_in(answer)["error"] == "access_denied"
     assert says(
         confirmed := await wiki.send(await wiki.send(page, not_me="1"), do="report"), "We reported this sign-in"

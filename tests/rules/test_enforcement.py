@@ -202,6 +202,12 @@ async def test_an_unknown_address_matches_only_a_network_that_is_denied(org: Org
     assert found == ["RULE_DENIED"] * 3 + ["ACCEPTED"]
 
 
+async def test_the_lenient_setting_of_earlier_logs_denies_an_unknown_address_too(org: Organization) -> None:
+    with pytest.MonkeyPatch.context() as patch:  # the setting is retired, so no command can choose it
+        patch.setattr("cluster.state.rules.enforcement.is_lenient", lambda _reads: True)
+        await test_an_unknown_address_matches_only_a_network_that_is_denied(org)
+
+
 async def test_a_rule_ends_after_its_day_by_the_time_of_the_log(org: Organization) -> None:
     await org.add("new", token=False)
     await org.apply(rule('unenrolled = "allow"', f"until = {org.date(30)}"))

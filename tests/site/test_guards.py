@@ -26,7 +26,6 @@ from tests.support.site.documents import (
     refusal,
     text_options,
 )
-from watchword import toml_files
 
 APPLICATION_OF = {each["kind"]: name for name, each in WHOLE["applications"].items()}
 OAUTH = changed(
@@ -329,7 +328,7 @@ def test_input_beyond_the_limits_is_refused():
 
 @pytest.mark.parametrize("part", ["a.", '"a\\"" . ', "'a'.", "a\u200b."])
 def test_a_long_key_is_refused_before_it_is_parsed(part, monkeypatch):
-    monkeypatch.setattr(toml_files, "toml_of", lambda _: pytest.fail("the slow parser has run"))
+    monkeypatch.setattr(tomllib, "loads", lambda _: pytest.fail("the slow parser has run"))
     assert "more than 32 parts" in refusal(f"{part * 1_000}a = 1".encode())
 
 
