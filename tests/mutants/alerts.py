@@ -33,7 +33,7 @@ MUTANTS = tuple(
         ("markup", messages._inert, " + _FULL_WIDTH", "", _TEXT, "markup"),
         ("lease", leases._check_role, "(name == ALERTS) is not (Role.ALERTS in context.roles)", "False",
          f"{_MAIL}only_the_alerts_connector_gets_its_lease_and_it_gets_no_other", "a wrong lease"),
-        ("daily", lockouts.notify_of_lock, " + PAUSE_MS", "", _NOTICE, "told twice in a day"),
+        ("daily", lockouts.notify_of_lock, " + PAUSE_MS", "", _NOTICE, "a stranger sent email again"),
         ("order", outbox.next_in_line, "(*_URGENT, MAILS)", "(MAILS,)",
          f"{_MAIL}codes_and_then_notices_go_before_a_rollout", "urgent email waited"),
         ("bundle", redaction.redact, "in secrets for", "in () for", _BUNDLE, "a secret is in the bundle"),

@@ -25,7 +25,7 @@ MUTANTS = (
         "reuse_codes_after_both_kinds_of_restore",
         PROMISE,
         editing(restored_state._StateConverter._convert_deleted_user, "devices=devices, ", ""),
-        Simulation(severity=0.3, emphasis={"mistaken_deletion": 0.05}, source="copy", first=3),
+        Simulation(severity=0.3, emphasis={"mistaken_deletion": 0.05}, source="copy", first=27),
         "accepted a code that was spent|a right code of .* was rejected",
     ),
     _row(

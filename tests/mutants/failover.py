@@ -16,7 +16,7 @@ ONE = "after a failover only one side accepts sign-ins"
 ONLY = "only an authenticated failover fences"
 KEPT = "a fence survives a restart"
 UNDONE = "a second failover undoes the first"
-_NOT_FENCED, _BY_TRIAL = "not fenced after the link is back", "a drill or a plain restore has fenced"
+_NOT_FENCED = "not fenced after the link is back"
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,12 +63,18 @@ MUTANTS = (
         "forget_earlier_failovers", ONE, (failovers.new_failover, "earlier.peers if earlier else ()", "()"), _NOT_FENCED
     ),
     _row("keep_the_notice_to_oneself", ONE, (fence_rules.fence_for, "if key != member_id", "if False"), _NOT_FENCED),
-    _row("ignore_an_equal_failover", ONE, (fence_notice.fences, ") > own", ")[0] > own[0]"), _NOT_FENCED),
+    _row("ignore_an_equal_failover", ONE, (fence_notice.fences, ") > own", ")[0] > own[0]"), _NOT_FENCED, first=12),
     _row(
         "obey_an_earlier_failover", ONE, (fence_notice.fences, ") > own", ") != own"), "no side not fenced|accepts no"
     ),
-    _row("leave_a_rival_unanswered", ONE, (fence_rules.notice_of, ", *answered", ","), _NOT_FENCED, first=38),
-    _row("fence_by_a_restore", ONLY, (_records, "if self._options.failover", "if True"), _BY_TRIAL),
+    _row("leave_a_rival_unanswered", ONE, (fence_rules.notice_of, ", *answered", ","), _NOT_FENCED, first=51),
+    Mutant(
+        "fence_by_a_drill",
+        ONLY,
+        editing(_records, "if self._options.failover", "if True"),
+        Test("tests/node/test_pauses.py::test_a_drill_does_not_repeat_the_notice_of_an_earlier_failover"),
+        "a drill sends a notice",
+    ),
     Mutant(
         "fence_by_a_drill_of_a_failover",
         ONLY,
@@ -89,7 +95,11 @@ MUTANTS = (
     ),
     _row("fence_by_a_removed_node", ONLY, (_may_announce, " and not was_removed(member_id)", ""), "a removed node"),
     _row(
-        "forget_a_fence", KEPT, replacing(fence_files, "write_fence", lambda *_: None), "both accept .* after a restart"
+        "forget_a_fence",
+        KEPT,
+        replacing(fence_files, "write_fence", lambda *_: None),
+        "both accept .* after a restart",
+        first=7,
     ),
     _row(
         "undo_with_a_low_number",

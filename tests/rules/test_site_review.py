@@ -124,6 +124,7 @@ async def test_a_terminal_is_asked_before_a_gain_or_a_removal(org, tmp_path, mon
     assert await org.command("site", "revert", "1", "--json") == 1, UNASKED
     assert "1 user will gain access: karla" in capsys.readouterr().err
     assert await answered("y\n", VPN) == (0, True)
+    assert await answered("n\n", ORGANIZATION) == (1, True), UNASKED  # a removal alone, since vpn has no limit now
     assert await answered("", ORGANIZATION, "--yes") == (0, False)
 
 

@@ -48,7 +48,7 @@ def restore(site):
     site.state = reloaded(restoration.state)
     node = f"{PREFIX}node/{restoration.member_id}"
     events = site.ok(ReportMember(VERSION, "0.11.0"), client=node).events
-    assert subjects(events) == list(restoration.closed.migrated)
+    assert subjects(events) == list(restoration.closed.migrated), UNSAFE
     assert site.ok(ReportMember(VERSION, "0.11.1"), client=node).events == (), "they are announced once"
     return events
 
