@@ -88,7 +88,7 @@ MUTANTS = (
         (
             preparation.prepare_failover,
             "source, recovered, later,",
-            "source, replace(own, later=recovered.later), later,",
+            "source, replace(recovered, highest_incarnation=own.highest_incarnation), later,",
         ),
         f"{_FAILOVER}a_second_failover_takes_a_higher_number",
         "failover: ",

@@ -73,7 +73,12 @@ _ROWS = (
         "the window stays closed",
     ),
     (
-        ("writes_on_to_a_broken_socket", connection.Connection.flush, "not self._has_written and ", ""),
+        (
+            "writes_on_to_a_broken_socket",
+            connection.Connection.flush,
+            "not self._has_written and not transport.is_closing()",
+            "True",
+        ),
         f"{_TRANSPORT}a_broken_connection_writes_nothing_to_the_log",
         "WARNING +asyncio",
     ),

@@ -80,6 +80,7 @@ def test_a_forged_backup_hides_nothing_stops_nothing_and_moves_tokens_only_so_fa
 
     report = site.restore(site.share, *at)
 
+    assert report is not None, "later data: a forged backup has stopped the restore"
     kept = {row["subject"]: row["may_be_forged"] for row in report["kept_revocations"]}
     assert kept == {"ben": False, "carla": True}, "later data: a change is hidden or unmarked"
     assert site.token("anna").counter == UNPROVEN_CODES_MAX + JUMP, "later data: a token has moved too far"
