@@ -63,8 +63,8 @@ class Connection(asyncio.Protocol):
     def flush(self) -> None:
         """Send what the session has to send, or close the socket if the session is over.
 
-        It writes once in each iteration of the event loop, and leaves the rest to the next one. A TLS transport learns
-        of a broken socket a few iterations late, and asyncio logs a warning from the fifth write in between.
+        It writes once in each iteration of the event loop, so calls that begin together share the next write. It writes
+        nothing to a broken socket, since asyncio would log a warning from the fifth write on.
         """
         transport = self._transport
         if transport is None or not self._is_usable_here():
