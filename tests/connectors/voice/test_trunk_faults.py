@@ -23,6 +23,7 @@ from demo.telephones.behavior import Behavior
 from demo.telephones.sound import HEAD_BYTES, PACKET_S, PACKET_SAMPLES, PCMU, Sound, parse_offer
 from demo.telephones.telephone import Request, Telephones
 from factors.challenge import Effect, Outcome, State, event_of, step
+from tests.support.end_to_end.running import free_ports
 from tests.support.peers import faulty_peer
 from tests.support.voice.calling import (
     LOG,
@@ -136,8 +137,7 @@ async def test_the_invitation_has_what_the_network_and_the_server_need(
     tmp_path: Path, invitations: list[Request]
 ) -> None:
     """Fixed ports, a name from /etc/hosts, the public address, reliable provisional responses, and session timers."""
-    with socket.create_server(("127.0.0.1", 0)) as probe:
-        port = probe.getsockname()[1] - 1  # the system gives odd ports to listeners, and TLS takes the odd one
+    port = free_ports()  # TLS takes the next one
     async with open_telephones("127.0.0.1") as telephones:
         (tmp_path / "voice.toml").write_text(
             f'profile = "client.toml"\nport = {port}\nrtp_ports = "20000-20099"\n[[trunk]]\n'
