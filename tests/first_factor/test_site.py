@@ -142,9 +142,9 @@ async def test_new_options_wait_for_every_machine(org, monkeypatch):
     agent = org.client(await org.machine("dmz"))
     await agent.report_machine(MachineReport(release=PREVIOUS))
     await changes.activate(org.operator, COMPLETE, 0)
-    tables = changes.services.validate_site_file(COMPLETE.encode())
+    tables = services.validate_site_file(COMPLETE.encode())
     with monkeypatch.context() as patch:  # as if this release knew the option
-        patch.setattr(changes.services, "validate_site_file", lambda _file: tables)
+        patch.setattr(services, "validate_site_file", lambda _file: tables)
         with pytest.raises(FailedPrecondition, match=r"is new, and an earlier release runs on dmz"):
             await changes.activate(org.operator, NEW_OPTION, 1)
     with pytest.raises(FailedPrecondition, match="previous release"):
