@@ -1,9 +1,8 @@
-"""Prints, as JSON, what programs rely on in a release: `python -P describe.py DIRECTORY [CALL...]`.
+"""Prints, as JSON, what programs rely on in a release: `python -P describe.py DIRECTORY`.
 
 It reads the packages in DIRECTORY: commands with their options, messages and services of `watchword.v1`, the client
 library's signatures, and the stable upper-case words of the server's answers. From 0.3.0 on, it also reads exit
 codes and the names of events. Internal calls are left out, with their messages and the client's methods for them.
-Each CALL counts as internal too.
 """
 
 import ast
@@ -168,7 +167,7 @@ if __name__ == "__main__":
     sys.path.insert(0, str(directory))
     contract = {
         "commands": commands(),
-        "messages": messages(internal_calls(directory) | {*sys.argv[2:]}),
+        "messages": messages(internal_calls(directory)),
         "client": client(),
         "reasons": reasons(directory),
     }

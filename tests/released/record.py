@@ -3,6 +3,7 @@
 import asyncio
 import json
 import os
+import shutil
 import subprocess
 import tarfile
 import tempfile
@@ -157,6 +158,7 @@ def record_decisions(to: Path, directory: Path) -> None:
 def main() -> None:
     folder = HERE / __version__
     folder.mkdir(exist_ok=True)
+    shutil.copy(HERE.parents[1] / "packaging/containers/kubernetes.yaml", folder)
     with tempfile.TemporaryDirectory() as scratch, tempfile.TemporaryDirectory() as stored:
         pack_program(folder / "program.tar.xz", Path(scratch))
         pack_cluster(folder / "cluster.tar.gz", Path(stored))

@@ -31,6 +31,7 @@ COMMAND_VERSIONS = {
     "0.8.0": 12,
     "0.9.0": 13,
     "0.10.0": 14,
+    "0.11.0": 15,
 }
 PREVIOUS = [release for release, known in COMMAND_VERSIONS.items() if known < VERSION][-1]  # upgrades begin here
 PIN = "735219"

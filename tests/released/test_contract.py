@@ -24,21 +24,12 @@ BECAME_OPTIONAL = ": False, now True"  # a parameter that has a default now can 
 # The calls since the last release that other programs may use, such as "Challenges.Assess". They become a promise.
 NEW_PUBLIC_CALLS: set[str] = set()
 # What the open release ends on purpose. The changelog has the upgrade step. A release empties this.
-ENDED = {
-    ".tighten",
-    ".rules tighten",
-    ".machine tighten",
-    ".watchword.v1.GroupSummary.after_tighten",
-    ".watchword.v1.ReplaceRulesResponse.tightened",
-    ".Web programs: decode_twice_not_set",
-}
-# The services that the open release makes internal, but for the calls of the HTTP API. A release empties this.
-MADE_INTERNAL = ("App", "Console", "Errands", "SelfService", "Site", "StoreApp")
+ENDED: set[str] = set()
 
 
 @cache
-def described(directory: Path, *withdrawn: str) -> dict[str, Any]:
-    done = subprocess.run([*DESCRIBE, str(directory), *withdrawn], capture_output=True, check=True, text=True)
+def described(directory: Path) -> dict[str, Any]:
+    done = subprocess.run([*DESCRIBE, str(directory)], capture_output=True, check=True, text=True)
     contract: dict[str, Any] = json.loads(done.stdout)
     return contract
 
@@ -47,8 +38,7 @@ def described(directory: Path, *withdrawn: str) -> dict[str, Any]:
 def contracts(tmp_path_factory: pytest.TempPathFactory, version: str) -> tuple[dict[str, Any], dict[str, Any]]:
     program = tmp_path_factory.mktemp("release") / "program"
     old_program(version, program)
-    withdrawn = [call for call in internal_calls(ROOT) if call.split(".")[2] in MADE_INTERNAL]
-    return described(program, *withdrawn), described(ROOT)
+    return described(program), described(ROOT)
 
 
 def test_what_a_program_uses_of_a_release_is_still_there(contracts: tuple[dict[str, Any], dict[str, Any]]) -> None:
@@ -56,10 +46,8 @@ def test_what_a_program_uses_of_a_release_is_still_there(contracts: tuple[dict[s
     assert {part: len(content) > 50 for part, content in old.items()} == dict.fromkeys(old, True)
     assert set(missing(old["commands"], new["commands"])) <= ENDED
     assert set(missing(old["messages"], new["messages"])) <= ENDED
-    moved = set(dir(InternalClient)) - set(dir(Client))
-    client = {name: each for name, each in old["client"].items() if name.rpartition("Client.")[2] not in moved}
-    assert client.keys() - new["client"].keys() == set()
-    assert [each for each in missing(client, new["client"]) if not each.endswith(BECAME_OPTIONAL)] == []
+    assert old["client"].keys() - new["client"].keys() == set()
+    assert [each for each in missing(old["client"], new["client"]) if not each.endswith(BECAME_OPTIONAL)] == []
     assert set(old["reasons"]) - set(new["reasons"]) == set()
 
 

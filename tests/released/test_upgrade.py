@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from cluster.state.core.commands import VERSION
-from tests.released.releases import COMMAND_VERSIONS, PIN, StoredCluster, old_program
+from tests.released.releases import COMMAND_VERSIONS, PIN, PREVIOUS, StoredCluster, old_program
 from tests.support.end_to_end.running import BETWEEN_S, COMMAND, WAIT_S, code, wait_for
 
 pytestmark = pytest.mark.timeout(600)  # these tests wait for each other, and start many processes
@@ -64,6 +64,12 @@ class ReleasedClient:
         self._process.stdin.close()
         self._process.wait(WAIT_S)
         self._process.stdout.close()
+
+
+@pytest.fixture
+def version() -> str:
+    """On a release's own commit, the last recorded release is this program, and would show nothing."""
+    return PREVIOUS
 
 
 @pytest.fixture

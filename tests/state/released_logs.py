@@ -3,11 +3,14 @@ r"""Logs with the digests and the records that a release gave them. Every later 
 This is also a plugin for pytest that records them. Run it once for each release, from the commit that is released:
 
     python -m pytest --assert plain -p tests.state.released_logs --deselect tests/state/test_released_logs.py \
-        tests/{state,services,rules,locations,authority,first_factor,saml} tests/node/test_comparisons.py \
-        tests/site/test_authors.py tests/console/test_{administration,checklist}.py
+        tests/{state,services,rules,locations,authority,first_factor,saml,owned} \
+        tests/node/test_{comparisons,pauses,histories}.py tests/site/test_authors.py \
+        tests/console/test_{administration,checklist}.py tests/connectors/directory/test_limits.py \
+        tests/recovery/test_owned_users.py
 
 Of the logs that the tests apply, it keeps one for each outcome of each kind of command, also by the kind of the command
-before it. The logs of 0.2.0 named `weak/…` were recorded with that release, too, and do what version 7 refuses.
+before it. Add the tests of the release's new commands to that list.
+The logs of 0.2.0 named `weak/…` were recorded with that release, too, and do what version 7 refuses.
 
 The running digest covers commands and results, but not what they store. So each log also has a hash of its final
 records. `by_archived_program` computes both with a program in `tests/released`.
@@ -35,7 +38,7 @@ from tests.released import releases
 from watchword.version import __version__
 
 DIRECTORY: Final = Path(__file__).with_name("logs")
-STEPS_MAX: Final = 80
+STEPS_MAX: Final = 160
 BYTES_MAX: Final = 64 * 1024
 
 
