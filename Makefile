@@ -17,7 +17,7 @@ CONTINUE ?=
 RESULTS ?= build/test-results
 SUITE ?= test-long
 # For `make flakes`. BASE is the last release.
-BASE ?= 121bdce0
+BASE ?= 877804336
 ROUNDS ?= 10
 BUSY ?= 2
 TESTS ?=

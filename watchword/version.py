@@ -1,3 +1,3 @@
 """The version of the server and of the client library, which are released together."""
 
-__version__ = "0.11.0"
+__version__ = "0.12.0.dev0"

@@ -13,7 +13,7 @@ from tests.install.terminal import typed
 
 COMMITS = {
     "0.8.0": "d0d92076",  # an older site
-    "0.10.0": "121bdce0",
+    "0.11.0": "877804336",
 }
 
 

@@ -12,7 +12,7 @@ from typing import ClassVar, Final, NamedTuple
 
 from cluster.state.core.records import COMMAND_VERSION_FIRST, Record, Role
 
-VERSION: Final = 15  # the highest command version that this program knows
+VERSION: Final = 16  # the highest command version that this program knows
 VERSION_SERVED_MIN: Final = VERSION - 1  # the previous release's; below it, a node replicates but signs nobody in
 # The fields with which a command names the users whom it affects.
 USER_FIELDS: Final = frozenset({"user_id", "former_user_id", "token_id", "serial"})

@@ -147,3 +147,11 @@ RETIRED_SETTINGS: Final = 15  # a retired setting can no longer get its unsafe v
 RESYNC_TIMES: Final = 15  # a token records when it was resynchronized
 ALL_LOCK_NOTICES: Final = 15  # the user is also told of an ordinary lock without a password
 OWNED_USERS: Final = 15  # a program can have users of its own
+
+# Version 16, release 0.12.0
+SITE_OPTIONS_AFTER_0_11: Final = 16  # the site file may have options that release 0.11.0 doesn't know
+ENDED_BY_STAFF: Final = 16  # an import brings back no secret, assignment or membership that staff have ended
+IMPORTED_DRIFT: Final = 16  # an import stores an app's drift, also without its last time step
+READABLE_SITE_FILES: Final = 16  # a site file that a node took for an empty one has its permitted groups again
+FOREIGN_MEMBERS: Final = 16  # a group's members from other domains are possible members
+COUNTED_GUESSES: Final = 16  # codes that a recovery has skipped are no guesses, and one name has a share of the budget

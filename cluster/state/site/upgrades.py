@@ -22,6 +22,7 @@ EARLIER_RELEASES: Final = {
     "0.8": features.SITE_OPTIONS_AFTER_0_8,
     "0.9": features.SITE_OPTIONS_AFTER_0_9,
     "0.10": features.SITE_OPTIONS_AFTER_0_10,
+    "0.11": features.SITE_OPTIONS_AFTER_0_11,
 }
 BEFORE_0_5: Final = frozenset({FIRST_WITH_AGENTS, "0.4"})
 BEFORE_0_6: Final = BEFORE_0_5 | {"0.5"}
