@@ -70,6 +70,7 @@ from factors.challenge import Outcome
 from frontends.site import editable, services
 from tests.state.api_keys import KEY, adding
 from tests.state.released_logs import Log
+from tests.state.scenarios_16 import imports, sign_ins, site_files
 from tests.support.state.accounts import CLIENTS, Accounts, person
 from tests.support.state.fixtures import FRONTEND, SECRET, hotp
 from tests.support.state.phones import BACKUP, PHONE
@@ -630,6 +631,7 @@ SCENARIOS = {  # by the version of the cluster in which they run
         a_token_is_resynchronized,
         a_site_file_has_an_owner,
     ),
+    15: (*imports.SCENARIOS, *sign_ins.SCENARIOS, *site_files.SCENARIOS),
 }
 
 

@@ -1,0 +1,3 @@
+"""Logs at command version 15 that notice the checks of version 16 for imports."""
+
+SCENARIOS = ()
