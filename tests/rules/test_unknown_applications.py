@@ -4,17 +4,14 @@ import asyncio
 
 import pytest
 
-from cluster.state.core import features
 from cluster.state.invariants import find_violations
 from cluster.state.sign_in.records import MAIN_FAILURES
 from tests.support.rules.examples import BY_PHONE, rule
-from tests.support.rules.organization import DAY_MS, WRONG, organization
+from tests.support.rules.organization import DAY_MS, WRONG
 from tests.support.rules.permitting import permit
-from tests.support.services.site import RecordingNode
 from tools.main import run
 from watchword import errors
 from watchword.access import AccessContext
-from watchword.v1.settings_pb2 import Settings
 
 UNKNOWN = "UNKNOWN_APPLICATION"
 ESCAPED = "a front end has escaped the restriction"
@@ -118,28 +115,6 @@ async def test_operators_see_the_name_and_a_rule_that_only_reports_makes_it_know
     assert "(no name)" in await problem_of(org)
     org.node.now_ms += DAY_MS
     assert not await problem_of(org)
-
-
-async def test_a_held_version_accepts_as_before_and_names_the_front_ends(tmp_path):
-    async with organization(tmp_path, RecordingNode(command_version=features.KNOWN_APPLICATIONS - 1)) as org:
-        await org.add("anna")
-        await restrict(org, "rule")
-        for application in ("shop", "wiki"):
-            assert (await org.frontend.verify("anna", org.code("anna"), application=application)).accepted
-        assert not await problem_of(org), "a rolling upgrade causes an alarm"
-        await org.operator.set_settings(Settings(version_rise_held=True))
-        assert '"shop", may be rejected' in await problem_of(org)
-
-
-async def test_the_warning_of_a_held_version_says_that_it_has_only_display_names(tmp_path):
-    async with organization(tmp_path, RecordingNode(command_version=features.KNOWN_APPLICATIONS - 1)) as org:
-        await org.add("anna")
-        await restrict(org, "rule")
-        await org.operator.set_settings(Settings(version_rise_held=True))
-        await org.frontend.verify("anna", org.code("anna"), application="Corporate VPN", access=AccessContext("gw"))
-        problem = await problem_of(org)
-        assert '"corporate vpn"' in problem
-        assert "display names, which may differ from the names that rules match" in problem
 
 
 async def test_the_change_that_first_rejects_a_front_end_names_it(org):

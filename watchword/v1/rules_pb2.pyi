@@ -835,7 +835,7 @@ class GetWantedGroupsResponse(_message.Message):
     NAME_DIGESTS_FIELD_NUMBER: _builtins.int
     REQUESTED_MS_FIELD_NUMBER: _builtins.int
     binds: _builtins.bool
-    """Whether the cluster takes BindGroups and PutGroupNames."""
+    """No longer set."""
     has_names: _builtins.bool
     """Whether PutGroupNames was called. With `with_digests`, also the first 12 bytes of each stored part's SHA-256."""
     requested_ms: _builtins.int

@@ -1,7 +1,7 @@
 """The calls of the Site service for the list of problems."""
 
 import asyncio
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from contextlib import suppress
 from typing import Final
 
@@ -16,7 +16,7 @@ from cluster.services.problems import destinations, floating, front_ends, host_n
 from cluster.services.problems.applications import DefaultPasswordChecks, default_password_checks_in
 from cluster.services.problems.break_in import BreakInProblem, missing_kit
 from cluster.services.problems.listing import Listing, all_problems
-from cluster.services.site.file_facts import WebFacts, display_names_in, web_facts_in
+from cluster.services.site.file_facts import WebFacts, web_facts_in
 from cluster.services.site.site import Context
 from cluster.state.clients.reads import issuing_key
 from cluster.state.core.parts import content_of
@@ -46,7 +46,6 @@ class SiteWithProblems(SiteWithBreakIn):
         self._file: Parts = ()
         self._of_file: list[messages.SiteProblem] = []
         self._own_accounts: list[own_accounts.OwnAccount] = []
-        self._display_names: Mapping[str, str] = {}
         self._password_checks = DefaultPasswordChecks()
         self._web = WebFacts()
         self._holders = floating.Holders()
@@ -64,7 +63,6 @@ class SiteWithProblems(SiteWithBreakIn):
                 lambda: ([*destinations.warn_of_unconfirmed(file)], web_facts_in(file))
             )
             self._own_accounts = await asyncio.to_thread(own_accounts.own_accounts_in, file)
-            self._display_names = await asyncio.to_thread(display_names_in, file)
             self._password_checks = await asyncio.to_thread(default_password_checks_in, file)
             self._file = parts
 
@@ -97,7 +95,7 @@ class SiteWithProblems(SiteWithBreakIn):
         if status.quorum:  # otherwise this node may be the one that is cut off from the machines
             of_file += self._find_lasting_problems(found)
         of_file += floating.without_failover(self._web, found)
-        return all_problems(status, found, reported, state, self._wall_ms(), of_file, self._display_names.values())
+        return all_problems(status, found, reported, state, self._wall_ms(), of_file)
 
     async def ListProblems(
         self, request: messages.ListProblemsRequest, context: Context

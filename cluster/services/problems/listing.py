@@ -30,12 +30,8 @@ def all_problems(
     state: State,
     now_ms: int,
     of_file: Iterable[SiteProblem] = (),
-    display_names: Iterable[str] = (),
 ) -> Listing:
-    """`reported` has what the machines' agents have told this node, and `of_file` what it has read in the site file.
-
-    `display_names` are those of the site's applications.
-    """
+    """`reported` has what the machines' agents have told this node, and `of_file` what it has read in the site file."""
     created_ms = state.identity.created_ms
     found = [
         *nodes.find_status_problems(status, created_ms, now_ms),
@@ -56,7 +52,7 @@ def all_problems(
     found += services.find_state_problems(state, now_ms)
     found += owners.find_problems(state)
     found += yield from long_locks.problems(state, now_ms)
-    found += yield from rejected_front_ends.find_problems(state, display_names, now_ms)
+    found += yield from rejected_front_ends.find_problems(state, now_ms)
     for key in tuple(state.keys(ROLES)):
         yield
         found += services.find_client_problems(state, key.decode(), now_ms)

@@ -98,7 +98,6 @@ def wanted_groups_response(state: State, lease: str, *, with_digests: bool) -> r
     return rules_pb2.GetWantedGroupsResponse(
         requested_ms=(state.read(CONNECTORS, lease.encode()) or Connector()).requested_ms,
         names=sorted(group_uses.names_wanted_from(known, groups, lease)),
-        binds=True,  # the connectors of release 0.10.0 ask
         bound=(messages.BoundGroup(**asdict(each)) for group, each in known.bound.items() if group.source == lease),
         foreign=_foreign(known, lease),
         has_names=state.read_packed(GROUP_LISTS, lease.encode()) is not None,

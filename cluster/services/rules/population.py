@@ -15,7 +15,6 @@ from cluster.services.rules import traits
 from cluster.services.rules.policies import Policy
 from cluster.services.site.file_facts import applications_in, applications_with_portal
 from cluster.state.apply import State
-from cluster.state.core import features
 from cluster.state.core.names import fold_name
 from cluster.state.core.rule_index import RuleIndex, UserFacts
 from cluster.state.core.sourced_groups import SourcedGroup
@@ -74,14 +73,13 @@ class Side:
         return {*self.of_site, *OWN_APPLICATIONS, *self.index.applications.named}
 
     def is_restricted(self, now_ms: int) -> bool:
-        """Whether sign-ins to unknown applications are rejected, once the command version allows that."""
+        """Whether sign-ins to unknown applications are rejected."""
         limited = (name for name, groups in self.permitted.items() if groups)
         return unknown_applications.has_restriction(self.index, limited, now_ms)
 
     def rejects(self, application: str, now_ms: int) -> bool:
         """Whether every sign-in to this application is rejected, because it is unknown."""
-        is_enforced = self.state.identity.command_version >= features.KNOWN_APPLICATIONS
-        return is_enforced and application not in self.known_names and self.is_restricted(now_ms)
+        return application not in self.known_names and self.is_restricted(now_ms)
 
     def conditions_holding(self, account: Account) -> int:
         """The conditions that hold for an account's groups, and after them those that may hold."""

@@ -4,14 +4,13 @@ The names come from the counts of sign-ins. An accepted sign-in is counted under
 people, which need not be its `application_key`. So a prediction can name a front end that goes on working.
 """
 
-from collections.abc import Collection, Generator, Iterable, Iterator
+from collections.abc import Collection, Generator, Iterator
 from typing import Final
 
 from cluster.services.rules.population import Sides
 from cluster.services.rules.review import format_names
 from cluster.services.site.file_facts import display_name_of
 from cluster.state.apply import State
-from cluster.state.core import features
 from cluster.state.core.names import fold_name
 from cluster.state.core.results import ACCEPTANCES, Reason
 from cluster.state.rules import unknown_applications
@@ -23,11 +22,6 @@ from watchword.v1.rules_pb2 import RuleWarning
 REJECTED_HOURS: Final = 24  # how long a rejected front end stays a problem
 _UNNAMED: Final = "(no name)"
 _REMEDY: Final = "let each send the name of a known application, or list its name in a rule (docs/rules.md)"
-# A rule that listed a display name would end the warning, and the front end would still be rejected.
-_REMEDY_BEFORE_REJECTION: Final = (
-    "these are their display names, which may differ from the names that rules match; list the latter in a rule"
-    " (docs/rules.md#front-ends-must-name-a-known-application)"
-)
 
 
 def warn_of_change(sides: Sides, now_ms: int) -> Generator[None, None, list[RuleWarning]]:
@@ -56,28 +50,17 @@ def _warnings(names: Collection[str]) -> Iterator[RuleWarning]:
         yield RuleWarning(kind="front_ends_rejected", subject=named[0], detail=listed, text=text)
 
 
-def find_problems(state: State, display_names: Iterable[str], now_ms: int) -> Generator[None, None, list[SiteProblem]]:
-    """The front ends that were rejected lately, or that may be once a held command version rises.
-
-    `display_names` are those of the site's applications.
-    """
+def find_problems(state: State, now_ms: int) -> Generator[None, None, list[SiteProblem]]:
+    """The front ends that were rejected lately."""
     index = state.access_rules
     if not unknown_applications.is_site_restricted(state, index, now_ms):
         return []
-    if state.identity.command_version >= features.KNOWN_APPLICATIONS:
-        names = yield from _find_names(state, {Reason.UNKNOWN_APPLICATION}, REJECTED_HOURS, now_ms)
-        effect = f"were rejected: {_REMEDY}"
-    elif state.settings.version_rise_held:
-        names = yield from _find_names(state, ACCEPTANCES, tallies.RECENT_HOURS, now_ms)
-        names -= set(map(fold_name, display_names))
-        effect = f"may be rejected once the command version rises: {_REMEDY_BEFORE_REJECTION}"
-    else:
-        return []
+    names = yield from _find_names(state, {Reason.UNKNOWN_APPLICATION}, REJECTED_HOURS, now_ms)
     unknown = sorted(name for name in names if not unknown_applications.is_known(state, index, name))
     if not unknown:
         return []
     listed = format_names([name or _UNNAMED for name in unknown])
-    text = f"front ends that name an unknown application, {listed}, {effect}"
+    text = f"front ends that name an unknown application, {listed}, were rejected: {_REMEDY}"
     return [warning("unknown_application", text)]
 
 
