@@ -188,10 +188,9 @@ class AdministrationService(
 
     def _add_token_command(self, request: messages.AddTokenRequest) -> token_commands.AddToken:
         command = add_token_command(request)
-        version = self._gateway.state.identity.command_version
         if isinstance(command, PutToken):
             command = AddNumberedToken(*astuple(command))
-        return with_kind_and_revival(command, request, version)
+        return with_kind_and_revival(command, request)
 
     async def ConfirmToken(
         self, request: messages.ConfirmTokenRequest, context: Context

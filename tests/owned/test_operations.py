@@ -1,7 +1,6 @@
 """Owned users are users like any other for staff, and stay out of what concerns employees."""
 
 import json
-import os
 from itertools import product
 from types import SimpleNamespace
 
@@ -19,9 +18,8 @@ from cluster.state.sign_in import spraying
 from cluster.state.tokens.records import DELETED_TOKENS, REVOKED_SECRETS, USED_CODES
 from cluster.state.users.owned_users import count_site_users
 from cluster.state.users.records import DELETED_USERS, DELETIONS, FORMER_USERS, RESTORABLE_TOKENS
-from datastore.recipients import new_recovery_key, recipient_text
 from tests.support.owned import ADD_OWNER, owned_records, restore, shop_of, table_of
-from tests.support.rules.organization import held_node, organization
+from tests.support.rules.organization import organization
 from tests.support.services.direct_node import CLIENT_ROLES
 from tests.support.services.site import CSR, RecordingNode, leaf_of, reason
 from tests.support.state.fixtures import reloaded
@@ -168,16 +166,6 @@ async def test_an_old_export_does_not_bring_back_a_lost_phone(org, shop, event):
     await org.operator.add_token(ALICE, TOKEN_TYPE_TOTP)
     await org.operator.add_token(ALICE, TOKEN_TYPE_TOTP, secret=secret, revive=True)
     assert await shop.sign_in(alice)
-
-
-async def test_while_the_version_is_held_no_program_owns_users_and_no_export_is_asked_for(tmp_path, capsys):
-    """A node of the previous release would ignore the application, and export the site's secrets."""
-    (tmp_path / "key.pub").write_text(recipient_text(new_recovery_key(os.urandom).recipient))
-    async with organization(tmp_path, held_node()) as org:
-        assert await reason(org.manage(table_of("shop"))) == "CLUSTER_VERSION"
-        export = ("token", "export", str(tmp_path / "out"), "--recipient", str(tmp_path / "key.pub"), "--with-secrets")
-        assert await org.command(*export, "--application", "shop") != 0
-        assert "--application needs command version" in capsys.readouterr().err
 
 
 async def test_the_list_of_changes_omits_what_a_program_does_to_its_users(org, shop):

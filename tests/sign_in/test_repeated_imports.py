@@ -7,13 +7,11 @@ import stat
 
 import pytest
 
-from cluster.state.tokens.commands import PutClassifiedToken
 from connectors.imports.drop_folder.configuration import load_configuration
 from connectors.imports.drop_folder.folder import DropFolder, Secrets, state_of
 from connectors.imports.drop_folder.import_file import import_file
 from tests.support.rules.fixtures import org
-from tests.support.rules.organization import PHONE, organization
-from tests.support.services.site import RecordingNode
+from tests.support.rules.organization import PHONE
 from watchword import errors
 from watchword.v1 import administration_pb2 as administration
 from watchword.v1.people_pb2 import HeldLease
@@ -126,19 +124,6 @@ async def test_a_repeated_import_records_the_kind(org, run, tmp_path):
     assert (await run("token", "import", file))["plan"] == {"unchanged": 1}
     await org.operator.report_lost("anna")
     assert await org.verify("anna", "vpn") == "ACCEPTED"
-
-
-async def test_while_the_version_is_held_the_new_options_work_as_far_as_they_can(tmp_path):
-    async with organization(tmp_path, RecordingNode(command_version=PutClassifiedToken.SINCE - 1)) as held:
-        (tmp_path / "tokens.csv").write_text(token_table(anna="S1"))
-        options = ("--create-users", "--revive", "--kind", "app")
-        assert await held.command("token", "import", str(tmp_path / "tokens.csv"), *options) == 0
-        await held.add("anna", token=False, phone="+493023125001", backup_phone="+493023125002")
-        await held.operator.report_lost("anna")
-        with pytest.raises(errors.FailedPrecondition) as refused:
-            await held.operator.release_phones("anna", phones=["+493023125001"])
-        assert refused.value.reason == "CLUSTER_VERSION"
-        await held.operator.release_phones("anna", phones=["+493023125001", "+493023125002"])
 
 
 async def _drop(org, root, text):

@@ -118,7 +118,7 @@ def _revoke(site, cause):
         site.ok(RemoveDevice(site.by_code("anna"), site.token_id), client=PORTAL)
 
 
-@pytest.mark.parametrize("version", [VERSION - 1, VERSION], ids=["upgraded", "new"])
+@pytest.mark.parametrize("version", [14, VERSION], ids=["upgraded", "new"])
 @pytest.mark.parametrize(
     "cause",
     ["lost", "final", "owner", "deleted_lost", "deleted_final", "deleted_expired", "user_expired", "user_forgotten"],
@@ -157,7 +157,7 @@ def test_deleting_a_twin_does_not_make_a_lost_secret_restorable(site, deleted):
 
 
 def test_a_deleted_users_token_that_was_deleted_in_the_stock_is_revoked():
-    site = Company(VERSION - 1)
+    site = Company(14)
     token_id = site.put(PutToken, "ben", b"h" * 20, serial="S1").token_id
     site.ok(DeleteUser("ben"))
     site.ok(EraseToken(token_id))
@@ -229,7 +229,7 @@ def test_a_pending_token_of_unknown_kind_is_deleted_and_an_enabled_one_is_truste
 
 
 def test_an_import_records_the_kind_of_a_token_from_before_the_upgrade():
-    site = Company(VERSION - 1)
+    site = Company(14)
     token_id = site.put(PutToken, "anna", b"S1".ljust(20), serial="S1").token_id
     site.upgrade()
     kinds = []
@@ -300,7 +300,7 @@ def test_an_import_does_not_enable_whom_the_directory_has_disabled(site):
 
 
 def test_users_who_were_disabled_or_deleted_before_the_upgrade_stay_disabled():
-    site = Company(VERSION - 1)
+    site = Company(14)
     site.import_user("0")
     site.ok(DeleteUser("ben"))
     site.upgrade()

@@ -11,7 +11,7 @@ from tools.backup.exports import KIND, SCHEMA, RecipientOption
 from tools.output import ExitCode
 from tools.session import Session, command
 from tools.users.tokens import tokens
-from watchword.errors import FailedPrecondition, InvalidArgument, Unexpected
+from watchword.errors import InvalidArgument, Unexpected
 from watchword.plurals import counted
 
 if TYPE_CHECKING:
@@ -47,7 +47,6 @@ async def export(
 
     For example: watchword token export tokens.sealed --recipient recovery.pub --with-secrets
     """
-    from cluster.state.core import features
     from datastore.errors import DatastoreError
     from datastore.files import RealFiles
     from tools.backup.creation import load_recipient_texts
@@ -63,13 +62,6 @@ async def export(
     files = RealFiles()
     try:
         async with session.client() as client:
-            if application and (await client.get_status()).command_version < features.OWNED_USERS:
-                # A node of an earlier release would ignore the option, and export the secrets of the site's users.
-                raise FailedPrecondition(
-                    f"--application needs command version {features.OWNED_USERS}",
-                    reason="CLUSTER_VERSION",
-                    advice="finish the upgrade of all nodes first",
-                )
             written = files.create(str(file))
             try:
                 with Progress("bytes") as shown:

@@ -75,15 +75,12 @@ def put_token_command(request: administration_pb2.AddTokenRequest) -> PutToken:
     return command if isinstance(command, PutToken) else PutToken(**asdict(command))
 
 
-def with_kind_and_revival(command: AddToken, request: administration_pb2.AddTokenRequest, version: int) -> AddToken:
-    """Return the command that also carries the request's `hardware` and `revive`, if the cluster's version has one.
-
-    Earlier versions refuse no revoked secret, and leave the kind unknown. Raises CallError (INVALID_ARGUMENT).
-    """
+def with_kind_and_revival(command: AddToken, request: administration_pb2.AddTokenRequest) -> AddToken:
+    """Return the command that also carries the request's `hardware` and `revive`. Raises CallError (INVALID_ARGUMENT)."""
     if request.hardware and not request.serial:
         raise invalid("hardware", "needs a serial number")
     hardware = request.hardware if request.serial and request.HasField("hardware") else None
-    if version < PutClassifiedToken.SINCE or (hardware is None and not request.revive):
+    if hardware is None and not request.revive:
         return command
     if isinstance(command, PutToken):
         kind = ImportClassifiedToken if isinstance(command, ImportToken) else PutClassifiedToken

@@ -91,7 +91,7 @@ class TokenAdministration(administration_pb2_grpc.AdministrationServicer):
         staff = client_prefix(self._gateway.state.identity.cluster_id) + STAFF_USER
         if current_caller().identity.startswith(staff):
             command = ImportToken(**asdict(command))
-        extended = with_kind_and_revival(command, token, self._gateway.state.identity.command_version)
+        extended = with_kind_and_revival(command, token)
         assert isinstance(extended, PutToken), "it was one before"
         return extended
 

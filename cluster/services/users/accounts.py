@@ -26,7 +26,6 @@ from cluster.state.staff.records import STAFF, WAITING_CHANGES, WaitingChange
 from cluster.state.tokens.commands import ReleaseChosenPhones, ReleasePhones, ReportLost
 from cluster.state.users.commands import ConfirmPhones
 from cluster.state.users.fields import PHONE_CHARACTERS_MAX, PHONES
-from cluster.state.users.reads import get_details
 from watchword.v1 import accounts_pb2 as messages
 from watchword.v1 import administration_pb2_grpc, browsers_pb2
 
@@ -75,12 +74,8 @@ class AccountAdministration(administration_pb2_grpc.AdministrationServicer):
         self, request: messages.ReleasePhonesRequest, context: Context
     ) -> messages.ReleasePhonesResponse:
         user_id = fields.user_id(request.user_id)
-        command = ReleasePhones(user_id)
-        if phones := _names("phones", list(request.phones)):
-            state = await self._gateway.read_latest_state(context)
-            are_all = set(get_details(state, user_id).barred) <= set(phones)
-            if not are_all or state.identity.command_version >= ReleaseChosenPhones.SINCE:
-                command = ReleaseChosenPhones(user_id, phones)
+        phones = _names("phones", list(request.phones))
+        command = ReleaseChosenPhones(user_id, phones) if phones else ReleasePhones(user_id)
         await self._gateway.propose_or_raise(command, request.request_id, context)
         return messages.ReleasePhonesResponse()
 

@@ -123,17 +123,16 @@ class PeopleService(people_pb2_grpc.PeopleServicer):
         return SetMembershipResponse()
 
     def _kind_of(self, request: messages.PutPeopleRequest) -> type[PutUser]:
-        """The command for the request's changes, as far as the cluster's version has it."""
+        """The command for the request's changes."""
         if request.revive and request.HasField("lease"):
             raise invalid("revive", "is not for connectors")
-        version = self._gateway.state.identity.command_version
-        if request.holds_disconnects and version >= PutUserOfMany.SINCE:
+        if request.holds_disconnects:
             return PutUserOfMany
-        if request.revive and version >= ReviveUser.SINCE:
+        if request.revive:
             return ReviveReviewedUser if request.approves_disconnects else ReviveUser
         if request.approves_disconnects:
             return PutReviewedUser
-        return ImportUser if request.is_import or request.revive else PutUser
+        return ImportUser if request.is_import else PutUser
 
     def _command(self, change: messages.PersonChange, lease: tuple[str, int], kind: type[PutUser]) -> PutUser:
         command = details_command(change, lease)

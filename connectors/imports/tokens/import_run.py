@@ -32,7 +32,6 @@ ASSIGNED = "assigned"
 ADVANCED = "counter advanced"
 CLASSIFIED = "kind recorded"
 THERE = "there already"
-CLASSIFYING_VERSION: Final = 15  # the command version from which a token records whether it is hardware
 REVOKED: Final = worded(
     "not imported, because these tokens were reported lost or deleted for good; "
     "if nobody else can have their secrets, use `watchword token import --revive`"
@@ -91,7 +90,6 @@ class TokenImport:
         self._report: Report = lambda problem: report(_label_problem(problem, file.labels))
         self._domain = domain
         self._revive = revive
-        self._version = 0
         self._progress = progress
         assigner = Assigner(assignments)
         self.rows = [
@@ -164,7 +162,7 @@ class TokenImport:
             if token.user and not stored.token_id and stored.user_tokens + new[normalised_name(token.user)] > most:
                 self._report(Problem(token.line, worded("its user would have more than %(most)s tokens", most=most)))
                 continue
-            change = await self._change_of(cluster, token, stored)
+            change = self._change_of(token, stored)
             if change == ADDED and token.serial and token.hardware is None and UNKNOWN_KIND not in self.plan.notes:
                 self.plan.notes.append(UNKNOWN_KIND)
             if isinstance(stored, DeletedToken):
@@ -179,7 +177,7 @@ class TokenImport:
         wrong = rows - len(self._accepted) + await self._owners.check(cluster, self._accepted, settings)
         return Outcome(rows + len(self._file.phones), wrong, 0)
 
-    async def _change_of(self, cluster: Cluster, token: FoundToken, stored: StoredToken) -> str:
+    def _change_of(self, token: FoundToken, stored: StoredToken) -> str:
         """What the import does with a valid token."""
         known = stored.settings
         if known is None:
@@ -190,12 +188,7 @@ class TokenImport:
             return ADVANCED
         known_kind = known.hardware if known.HasField("hardware") else None
         has_other_kind = token.serial and token.hardware not in (None, known_kind)
-        return CLASSIFIED if has_other_kind and await self._has_version(cluster, CLASSIFYING_VERSION) else THERE
-
-    async def _has_version(self, cluster: Cluster, version: int) -> bool:
-        """Whether the cluster has this command version. An older one would ignore some of the file's values."""
-        self._version = self._version or (await cluster.get_status()).command_version
-        return self._version >= version
+        return CLASSIFIED if has_other_kind else THERE
 
     async def _check_retired(self, cluster: Cluster) -> None:
         """Warn of tokens that an earlier import added, and that were disabled or revoked on the old server since."""
