@@ -45,11 +45,6 @@ class Pace:
         """Even without a pause, other tasks get their turn, such as the renewal of a lease."""
         if self._monotonic() >= self._ask_at_s:
             with suppress(WatchwordError):  # the next batch deals with that
-                self._is_busy = _is_busy(await self._cluster.get_status())
+                self._is_busy = (await self._cluster.get_status()).is_busy
             self._ask_at_s = self._monotonic() + ASK_EVERY_S
         await self._sleep(min(PAUSE_FACTOR * worked_s, PAUSE_S_MAX) if self._is_busy else 0)
-
-
-def _is_busy(status: GetStatusResponse) -> bool:
-    """A node of 0.10.0 only says whether there are any sign-ins."""
-    return status.is_busy if status.HasField("is_busy") else status.has_sign_ins

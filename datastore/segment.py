@@ -23,7 +23,7 @@ from datastore.header import KIND_JOURNAL, UNPACK_LIMITS, Header, Identity, Stor
 from datastore.wrapping import TAG_BYTES, DataKey, KeyRing, Random, derive
 
 SCHEMA = 2
-COUNTER_SCHEMA = 1  # the only one that releases up to 0.10.0 read
+COUNTER_SCHEMA = 1  # Stored by 0.10.0 and earlier releases
 NONCE_BYTES = 12
 SECTOR_BYTES = 512
 FRAME = struct.Struct(">II")

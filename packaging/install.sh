@@ -46,10 +46,6 @@ install_from_archive() {
         echo "You need the archive for this processor ($(uname -m)), glibc 2.34 or newer, and libstdc++." >&2 && exit 1
     fi
     $environment.new/bin/compile-byte-code
-    # Until they are restarted, the programs of an earlier release may need libraries for a Python that this one lacks.
-    if used=$(library_folder $environment/bin/python 2>/dev/null) && [ ! -e "environment/$used" ]; then
-        [ ! -d "$environment/$used" ] || cp -al "$environment/$used" $environment.new/lib
-    fi
     link_python
     ln -sfn $python_link $environment.new/bin/python
     [ ! -e $environment ] || mv $environment $environment.old

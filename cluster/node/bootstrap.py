@@ -20,7 +20,6 @@ from cluster.node.certificates.x509 import (
 )
 from cluster.node.directory import DATA_FILE, journal_directory
 from cluster.node.progress import OnProgress, no_progress
-from cluster.node.storage.journal_schema import journal_schema_for
 from cluster.node.storage.state_file import write_snapshot
 from cluster.state.apply import State
 from cluster.state.clients.records import IssuingKey
@@ -134,7 +133,6 @@ def write_state(
         random,
         position.index,
         position.term,
-        schema=journal_schema_for(state),
     ).close()
     files.sync_directory(str(directory))
 

@@ -11,8 +11,7 @@ from typing import Annotated, Final, NamedTuple
 import msgspec
 from msgspec import Meta
 
-# No introduction begins like these, so a release that doesn't know a mark refuses the frame. A field would not do for
-# a restore, because release 0.10.0 skips unknown fields, and would obey that notice without its condition.
+# No introduction begins like these, so a release that doesn't know a mark refuses the frame.
 _FAILOVER_MARK: Final = b"failover "
 _RESTORE_MARK: Final = b"restore "
 _Text = Annotated[str, Meta(pattern=r"^[!-~]{1,270}\Z")]

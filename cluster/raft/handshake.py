@@ -37,7 +37,7 @@ class Introduction:
 
     Peers that do not know the node's address yet take it from `host` and `port`. `session` is random for each process.
     `intended` is the member that a dialing node wants to reach.
-    `is_serving`: the node signs users in at this moment. Releases before 0.11.0 never say so.
+    `is_serving`: the node signs users in at this moment.
     """
 
     cluster_id: str

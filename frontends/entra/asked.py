@@ -50,8 +50,8 @@ class NotAsked(Exception):
 class EntraRequest(msgspec.Struct, frozen=True, array_like=True):
     """The request values that the response to Microsoft must echo. `subject` is set once the hint is verified.
 
-    `all_ways` is unused, and only keeps its position for pages that release 0.10.0 seals. `unbound` is the account
-    to bind to the user after a successful sign-in, or empty if it is already bound.
+    `all_ways` is unused, and only keeps the positions in which the previous release seals its pages. `unbound` is the
+    account to bind to the user after a successful sign-in, or empty if it is already bound.
     """
 
     nonce: str

@@ -53,7 +53,7 @@ class Codes:
 
     async def issue(self, answered: CodeContents, request_id: str) -> str:
         """Issue a code. The same `request_id` gives the same code, so a resubmitted form yields only one."""
-        # A server of release 0.10.0 may get the same form, and must send the same bytes for its request ID.
+        # A server of the previous release may get the same form, and must send the same bytes for its request ID.
         end = None if answered.scope else CodeContents.__struct_fields__.index("scope" if answered.claims else "claims")
         contents = msgspec.msgpack.encode(msgspec.structs.astuple(answered)[:end])
         stored = await self._cluster.put_continuation(answered.user, contents, seconds=VALID_S, request_id=request_id)

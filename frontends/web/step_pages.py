@@ -41,8 +41,8 @@ def unseal_step(context: PageContext, form: Mapping[str, str]) -> tuple[PageStep
     sealed = form.get(field, "")
     parts = context.site.forms.open(_PURPOSES[field].format(context.purpose), sealed, list[Any])
     try:
-        match parts:  # release 0.10.0 seals further parts between the two
-            case [question, *_, [str() as name, *own]]:
+        match parts:
+            case [question, [str() as name, *own]]:
                 return msgspec.convert([name, question, *own], PageStep), sealed
     except msgspec.ValidationError:  # from a release with other steps
         pass

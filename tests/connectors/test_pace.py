@@ -39,8 +39,3 @@ async def test_the_pauses_follow_the_load_and_the_cluster_is_asked_once_a_second
 
 async def test_a_cluster_that_has_not_answered_counts_as_busy() -> None:
     assert await list_factors(None, CALM) == [PAUSE_FACTOR, PAUSE_FACTOR, 0, 0]
-
-
-async def test_a_node_of_the_last_release_counts_as_busy_with_any_sign_in() -> None:
-    factors = await list_factors(GetStatusResponse(has_sign_ins=True), GetStatusResponse())
-    assert factors == [PAUSE_FACTOR, PAUSE_FACTOR, 0, 0]

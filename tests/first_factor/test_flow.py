@@ -24,7 +24,7 @@ from tests.support.node.new_member import MEMBER
 from tests.support.oidc.flow import TABLES, Flow, answer_in
 from tests.support.radius.openldap import PASSWORD, SERVICE_PASSWORD, UMLAUTS
 from tests.support.rules.examples import WIKI, rule
-from tests.support.rules.organization import held_node
+from tests.support.rules.organization import unmigrated_node
 from watchword.browser_calls import SignInDescription
 from watchword.client import Client
 from watchword.errors import Unavailable
@@ -343,7 +343,7 @@ async def test_passwordless_needs_the_directory_to_say_enabled(org, connector, w
 
 
 @pytest.mark.parametrize(("user", "text"), [("alice", "Now enter your password"), ("guest", pages.NOT_ALONE)])
-@pytest.mark.parametrize("org", [held_node], indirect=True)  # later, one proof adds nothing
+@pytest.mark.parametrize("org", [unmigrated_node], indirect=True)  # later, one proof adds nothing
 async def test_a_passkey_that_one_proof_has_added_needs_approval(org, wiki, user, text):
     await org.add(user)
     session = (await org.role("portal").open_session(user, passcode=org.code(user))).session

@@ -38,14 +38,11 @@ def test_the_archive_installs_and_upgrades(lab: Lab, release: int, python: str) 
     machine.remove()
 
 
-def test_the_previous_release_keeps_its_libraries_until_it_is_restarted(lab: Lab) -> None:
+def test_the_archive_upgrades_the_previous_release(lab: Lab) -> None:
     install(machine := lab.new("earlier", 2, bases.server()), PREVIOUS)
-    library = machine.run(f"{PYTHON} -c 'import jinja2; print(jinja2.__file__)'").strip()
     install_archive(machine)
-    machine.run(f"test -f {library}; watchword restart")
-    assert "3.15" in machine.run(f"{PYTHON} --version")
+    machine.run("watchword restart")
     check_sign_in(machine)
-    machine.run(f"{SCRIPT}; test ! -e {library}")
     machine.remove()
 
 

@@ -196,7 +196,7 @@ def test_without_a_python_for_services_an_upgrade_is_refused_and_changes_nothing
         states = machine.run("dpkg-query --show --showformat '${Version} ${db:Status-Status}\\n' 'watchword*'")
         assert states.splitlines() == [f"{PREVIOUS}-1 installed"] * 2, done.stdout
     assert machine.run(NODE_PROCESS) == node
-    assert machine.run("dpkg --verify watchword watchword-voice; ls -A /opt/watchword") == ".venv\n"
+    assert machine.run("dpkg --verify watchword watchword-voice; ls -A /opt/watchword") == ".venv\npython\n"
     check_byte_code(machine)
     check_sign_in(machine)
     machine.remove()
@@ -204,22 +204,15 @@ def test_without_a_python_for_services_an_upgrade_is_refused_and_changes_nothing
 
 @pytest.mark.parametrize("python", ["3.14", "3.15"])
 def test_running_programs_keep_their_files_from_the_previous_release_and_back(lab: Lab, python: str) -> None:
-    """The previous release has no libraries for 3.15, so the manual stops all programs before it goes back."""
     machine = start_previous_release(lab, int(python[2:]) + 100, bases.with_python(python, bases.distribution()))
     machine.run(f"{PROFILE}; watchword settings set version_rise_held on")
     machine.write("/srv/reader.py", READER)
     # With this name, `watchword restart` restarts it, unless it has failed.
     reader = "watchword-web-reader"
-    start_reader = f"systemd-run --unit {reader} {PYTHON} /srv/reader.py"
-    machine.run(start_reader)
+    machine.run(f"systemd-run --unit {reader} {PYTHON} /srv/reader.py")
     earlier = released_package(PREVIOUS)
     for package in (packages.built(), earlier):
-        must_stop = (python, package) == ("3.15", earlier)
-        if must_stop:
-            machine.run(f"systemctl stop watchword {reader}")
         printed = machine.install(package, packages.voice(package))
-        if must_stop:
-            machine.run(f"systemctl start watchword; {start_reader}")
         assert not re.search("warning|did not finish", printed.replace("warning: downgrading", "")), printed
         assert machine.run(f"dpkg --verify watchword watchword-voice; systemctl is-active {reader}") == "active\n"
         assert "Error" not in machine.run(f"journalctl -u {reader}")

@@ -19,7 +19,7 @@ from cluster.services.core.admission import Admission
 from cluster.services.core.gate import Gate
 from cluster.state.app import app_devices, approvals
 from cluster.state.challenges import challenge_ends, challenges, rate_limits
-from cluster.state.core import features, request_memory
+from cluster.state.core import request_memory
 from cluster.state.core.request_memory import RequestMemory
 from cluster.state.core.results import Code, Reason, Result
 from cluster.state.members import key_rotation
@@ -214,15 +214,8 @@ PROMISES: tuple[Mutant, ...] = (
         "keep_the_journals_schema_after_an_upgrade",
         "no nonce is used twice",
         replacing(Journal, "raise_schema", nothing),
-        "node/test_file_keys.py::test_the_journal_gets_random_nonces_only_when_no_earlier_release_can_return",
+        "node/test_file_keys.py::test_a_journal_with_counted_nonces_goes_on_with_random_ones",
         "still counted",
-    ),
-    _row(
-        "raise_the_journals_schema_at_once",
-        "a site can go back while its version is held",
-        replacing(features, "RANDOM_NONCES", 0),
-        "node/test_file_keys.py::test_the_journal_gets_random_nonces_only_when_no_earlier_release_can_return",
-        "can't read the journal",
     ),
     _row(
         "say_that_a_majority_answers",

@@ -2,8 +2,10 @@
 
 import random
 from collections.abc import Callable, Sequence
+from functools import partial
 from pathlib import Path
 from typing import cast
+from unittest.mock import patch
 
 import pytest
 from structlog.typing import FilteringBoundLogger
@@ -21,7 +23,7 @@ from cluster.state.core.codec import pack, pack_group
 from cluster.state.core.commands import VERSION, Barrier, Command
 from cluster.state.core.results import Code, Result
 from cluster.state.members import reads as member_reads
-from cluster.state.members.commands import RaiseVersion, RotateKeys
+from cluster.state.members.commands import RotateKeys
 from cluster.state.members.key_rotation import rotation
 from cluster.state.members.records import KeyRotation
 from cluster.state.members.versions import ReportMember
@@ -29,6 +31,7 @@ from datastore.errors import DatastoreError, WrongKey
 from datastore.header import Identity, header_of
 from datastore.journal import Journal, JournalEntry
 from datastore.keys import KeyEncryptionKey, KeyRing, new_data_key, new_kek
+from datastore.segment import COUNTER_SCHEMA, SCHEMA
 from tests.support.datastore.memory_files import MemoryFiles
 from tests.support.state.fixtures import CLUSTER_ID, OPERATOR, START_MS, new_state
 
@@ -200,14 +203,14 @@ def journal_schemas(files: MemoryFiles) -> list[int]:
     return [header_of(files, path).schema for path in sorted(sealed_files(files)) if path.endswith(".journal")]
 
 
-def test_the_journal_gets_random_nonces_only_when_no_earlier_release_can_return() -> None:
-    machine = Machine(new_disk(command_version=14), OLD)
+def test_a_journal_with_counted_nonces_goes_on_with_random_ones() -> None:
+    with patch.object(Journal, "create", partial(Journal.create, schema=COUNTER_SCHEMA)):
+        disk = new_disk()
+    machine = Machine(disk, OLD)
     machine.work()
     machine.settle(3)
-    assert set(journal_schemas(machine.files)) == {1}, "release 0.10.0 can't read the journal"
-    assert machine.run(RaiseVersion(15), NODE).code is Code.OK
-    machine.settle(3)
-    assert journal_schemas(machine.files) == [1, 1, 2], "the nonces are still counted"
+    schemas = journal_schemas(machine.files)
+    assert (schemas[0], schemas[-1]) == (COUNTER_SCHEMA, SCHEMA), "the nonces are still counted"
     machine.stop()
     again = start(machine.files, OLD)
     assert again.state.running_digest == machine.state.running_digest

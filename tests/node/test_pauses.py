@@ -171,7 +171,7 @@ def test_a_restore_fences_only_a_node_that_had_paused(site):
     assert fence_for(notice, site.state, site.members[0], {notice.incarnation_id}, was_paused=True) is None
     fence = fence_for(notice, site.state, site.members[0], (), was_paused=True)
     passed_on = encode_notice(fence.notice)
-    assert not passed_on.startswith(b"failover "), "release 0.10.0 would obey it without the condition"
+    assert not passed_on.startswith(b"failover "), "it would be obeyed without the condition"
     assert decode_notice(passed_on).is_restore
     assert decode_notice(passed_on.replace(b"restore ", b"failover ", 1)) is None
 

@@ -75,14 +75,6 @@ def test_a_rehearsal_is_one_pod_that_no_live_selector_matches_and_that_only_read
     assert (variables["WATCHWORD_PEERS"], variables["WATCHWORD_CREATE_CLUSTER"]) == ("test-0.test", "false")
 
 
-def test_the_defaults_of_the_first_chart_render_the_same_objects(tmp_path):
-    """`helm upgrade --reuse-values` replaces the chart's defaults with those of the installed release."""
-    chart = shutil.copytree(FOLDER / "chart", tmp_path / "chart")
-    shutil.copy(HERE / "0.9.0/values.yaml", chart)
-    for values in ("", "loadBalancer.enabled=true,podMonitor.enabled=true", "rehearsal=true", WEB, INGRESS):
-        assert rendered(values, chart=chart) == rendered(values)
-
-
 def test_the_platform_may_choose_the_user():
     def context_of(values):
         return rendered(values)[1]["securityContext"]

@@ -19,6 +19,7 @@ from tests.released.releases import (
     COMMAND_VERSIONS,
     DELETED_SECRET,
     HERE,
+    LOST_SECRET,
     OWN_USER,
     PIN,
     PORT,
@@ -108,10 +109,25 @@ def check_deleted_tokens(stored: StoredCluster, command_version: int) -> None:
         check_restorable_token(stored)
 
 
+def check_lost_token(stored: StoredCluster) -> None:
+    """A token that was reported lost signs nobody in, and its secret comes back only with --revive."""
+    token = pyotp.HOTP(LOST_SECRET)
+    assert [stored.verify("mia", token.at(counter)) for counter in range(3)] == ["REJECT"] * 3
+    add = ("token", "add", "mia", "--type", "hotp", "--secret", LOST_SECRET)
+    exit_code, out, err = stored.run(*add)
+    assert (exit_code != 0, "was reported lost" in out + err) == (True, True), out + err
+    stored.answer(*add, "--revive")
+    assert stored.verify("mia", token.at(3)) == "ACCEPT"
+
+
 def check_own_user(stored: StoredCluster) -> None:
     """A program's own user signs in there and nowhere else, and a recovery code that was used stays used."""
-    own_user = stored.stored("own-user")
-    used, unused, *_ = own_user["codes"]
+    if (stored.directory / "shop.json").exists():
+        own_user = stored.stored("shop")
+        used, unused = own_user["used"], own_user["unused"][0]
+    else:
+        own_user = stored.stored("own-user")
+        used, unused, *_ = own_user["codes"]
     shop = ("--profile", str(stored.directory / "shop" / "client.toml"))
     assert stored.verify(OWN_USER, pyotp.parse_uri(own_user["uri"]).at(stored.now()), *shop) == "ACCEPT"
     assert stored.verify(OWN_USER, used, *shop) == "REJECT"
@@ -186,6 +202,8 @@ def test_a_stored_cluster_opens_whole_and_everybody_signs_in(stored: StoredClust
     assert stored.verify("bjørn", code(1)) == "ACCEPT"
 
     check_deleted_tokens(stored, COMMAND_VERSIONS[version])
+    if (stored.directory / "shop.json").exists():
+        check_lost_token(stored)
 
     if COMMAND_VERSIONS[version] >= 12:
         locked = "jan" if has_wiki else "guessed"
@@ -233,6 +251,7 @@ def test_a_released_backup_is_restored(stored: StoredCluster, version: str, tmp_
         ("0.8.0", "cluster-long-lock"),
         ("0.9.0", "cluster-deleted-token"),
         ("0.10.0", "cluster-unrestorable-token"),
+        ("0.11.0", "cluster-own-user"),
         *((release, "cluster") for release, known in COMMAND_VERSIONS.items() if known >= COMMAND_VERSIONS["0.10.0"]),
     ],
 )

@@ -12,6 +12,7 @@ from cluster.state.core.commands import VERSION
 from tests.sign_in.history import REVOCATIONS, History
 from tests.sign_in.session_history import applications_with_sessions
 from tests.support.long import long_except
+from tests.support.rules.organization import UNMIGRATED_VERSION
 from tests.support.sign_in.company import PIN_REQUIRED, company
 from tests.support.sign_in.servers import APPLICATIONS
 from watchword.methods import CODE, PASSKEY
@@ -24,7 +25,7 @@ CLUSTERS = ("new", "upgraded")
 async def history(folder, cluster):
     is_upgraded = cluster == "upgraded"
     with patch.dict(APPLICATIONS, applications_with_sessions()):
-        async with company(folder, PIN_REQUIRED, VERSION - 1 if is_upgraded else VERSION) as firm:
+        async with company(folder, PIN_REQUIRED, UNMIGRATED_VERSION if is_upgraded else VERSION) as firm:
             if is_upgraded:
                 await firm.raise_version()
             await (made := History(firm)).start()

@@ -9,13 +9,13 @@ import tomli_w
 from cluster.node.events.lines import lines_of
 from cluster.services.core.slices import run_at_once
 from cluster.services.staff import history
-from cluster.state.core.commands import VERSION
 from cluster.state.core.sourced_groups import SourcedGroup
 from cluster.state.rules.known_groups import Membership, Purpose, membership
 from cluster.state.sign_in import tallies
 from connectors.ldap import Session
 from tests.support.rules.directory import Connector
 from tests.support.rules.examples import rule
+from tests.support.rules.organization import UNMIGRATED_VERSION
 from tests.support.sign_in import paths
 from tests.support.sign_in.attempts import ADDRESS, Attempt
 from tests.support.sign_in.browser import Tab
@@ -40,8 +40,8 @@ async def firm(tmp_path):
 
 
 @pytest.fixture
-async def held_firm(tmp_path):
-    async with company(tmp_path, PIN_REQUIRED, VERSION - 1, lenient_directory=1) as made:
+async def unmigrated_firm(tmp_path):
+    async with company(tmp_path, PIN_REQUIRED, UNMIGRATED_VERSION, lenient_directory=1) as made:
         yield made
 
 
@@ -118,8 +118,8 @@ async def test_a_passkey_that_is_added_after_a_password_is_linked_only_to_the_us
         assert (await firm.org.operator.get_user(person.user)).tokens[-1].linked == is_own, LET_IN
 
 
-async def test_while_the_version_is_held_only_an_adopted_user_needs_a_link(held_firm):
-    firm = held_firm
+async def test_while_the_version_is_held_only_an_adopted_user_needs_a_link(unmigrated_firm):
+    firm = unmigrated_firm
     assert await by_passkey(firm, await firm.hire(PASSKEY)) == ALONE
     contractor, employee = await unmatched(firm), publish(firm, Account("guest"))
     assert not await Connector(firm.org, firm.leases["directory"]).put(contractor.user, employee.id)
@@ -140,8 +140,8 @@ async def test_an_unmatched_user_needs_the_mark_and_then_no_directory(firm, monk
     assert await at_portal(firm, guest, CODE) == ALONE
 
 
-async def test_while_the_version_is_held_a_disabled_account_stops_the_unmatched_user_of_its_name(held_firm):
-    firm = held_firm
+async def test_while_the_version_is_held_a_disabled_account_stops_the_unmatched_user_of_its_name(unmigrated_firm):
+    firm = unmigrated_firm
     guest = await unmatched(firm)
     assert await by_pin(firm, guest)
     publish(firm, Account("guest", enabled=False))
@@ -254,13 +254,13 @@ async def test_an_application_for_passkeys_refuses_a_new_one_that_a_code_has_add
         assert not await counts(phished), LET_IN
 
 
-async def test_a_pin_stops_standing_for_an_unmatched_user_when_the_version_rises(held_firm):
+async def test_a_pin_stops_standing_for_an_unmatched_user_when_the_version_rises(unmigrated_firm):
     async def pin_stands(user):
         return await org.frontend.recheck_first_factor(user, await org.frontend.get_permanent_id(user), "", by_pin=True)
 
-    org, guest, employee = held_firm.org, await unmatched(held_firm), await held_firm.hire(CODE)
+    org, guest, employee = unmigrated_firm.org, await unmatched(unmigrated_firm), await unmigrated_firm.hire(CODE)
     assert await pin_stands(guest.user)
     assert not await pin_stands(employee.user), LET_IN
-    await held_firm.raise_version()
+    await unmigrated_firm.raise_version()
     assert not await pin_stands(guest.user), LET_IN
-    assert not await by_pin(held_firm, guest), LET_IN
+    assert not await by_pin(unmigrated_firm, guest), LET_IN

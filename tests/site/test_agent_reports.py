@@ -5,7 +5,7 @@ import pytest
 from cluster.state.site.records import TURN
 from tests.site.console_origins import APART, SHARED
 from tests.support.rules.fixtures import org
-from tests.support.rules.organization import held_node, organization
+from tests.support.rules.organization import organization, unmigrated_node
 from watchword.errors import FailedPrecondition
 from watchword.problems import UNKNOWN, needs_attention, notice
 from watchword.v1.site_pb2 import MachineReport
@@ -32,7 +32,7 @@ async def test_an_agent_reports_nothing_about_other_services(org):
 
 
 async def test_an_agent_hides_no_problem(tmp_path):
-    async with organization(tmp_path, held_node()) as org:  # only an upgraded cluster can have such a machine
+    async with organization(tmp_path, unmigrated_node()) as org:  # only an upgraded cluster can have such a machine
         agent = org.client(await org.machine("dmz", "portal"))
         await org.manage(SHARED, console=[], portal=[])
         await org.raise_version()

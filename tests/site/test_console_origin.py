@@ -9,7 +9,7 @@ from cluster.services.tokens import passkeys
 from tests.site.console_origins import ADMIN, APART, SHARED, WEB
 from tests.support.rules.consoles import operator_with_passkey
 from tests.support.rules.fixtures import org
-from tests.support.rules.organization import held_node, organization
+from tests.support.rules.organization import organization, unmigrated_node
 from tests.support.site.documents import WHOLE, changed, delivery, needs, options_of, refusal
 from tests.support.site.web import ACME, BEHIND, TEMPORARY, behind_haproxy
 from watchword.errors import FailedPrecondition
@@ -77,7 +77,7 @@ async def test_an_upgraded_cluster_keeps_such_a_machine_and_names_it(tmp_path, c
     async def named():
         return [each.machine for each in await org.operator.list_problems() if each.name == "console_shares_name"]
 
-    async with organization(tmp_path, held_node()) as org:
+    async with organization(tmp_path, unmigrated_node()) as org:
         await org.manage(SHARED, console=[], portal=[])
         assert await org.command("machine", "invite", "inside", "--out", str(tmp_path / "inside")) == 0
         assert "of all services" in capsys.readouterr().out

@@ -7,10 +7,8 @@ import pytest
 
 from agent.machine.host import AGENT
 from cluster.state.core.commands import VERSION_SERVED_MIN
-from cluster.state.settings.declarations import DECLARATIONS, OFFERED, Settings
+from cluster.state.settings.declarations import DECLARATIONS, OFFERED
 from tests.support.rules.organization import organization
-from tests.support.services.direct_node import CLIENT_ROLES
-from tests.support.services.site import RecordingNode
 from tools.install import maintenance
 from tools.output import Output
 from watchword.errors import FailedPrecondition
@@ -34,16 +32,6 @@ async def test_retired_settings_are_not_shown_and_files_may_state_their_safe_val
         assert await org.command("site", "apply", str(file)) == 2
         assert "lenient_directory: is retired, because on was unsafe" in " ".join(capsys.readouterr().err.split())
         assert org.node.state.settings.lenient_directory == 0
-
-
-async def test_while_the_version_is_held_a_program_can_write_back_what_it_has_read(tmp_path):
-    node = RecordingNode(roles=CLIENT_ROLES, settings=Settings(), command_version=VERSION_SERVED_MIN)
-    async with organization(tmp_path, node) as org:
-        settings = await org.operator.get_settings()
-        assert settings.lenient_directory
-        settings.lockout_failures = 9
-        await org.operator.set_settings(settings)
-        assert node.state.settings.lockout_failures == 9
 
 
 @pytest.mark.parametrize("version", [VERSION_SERVED_MIN - 1, VERSION_SERVED_MIN])

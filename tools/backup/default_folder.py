@@ -49,11 +49,10 @@ async def statuses_of(client: InternalClient) -> list[GetStatusResponse]:
 async def list_site_folders(client: InternalClient, statuses: Sequence[GetStatusResponse]) -> list[Path]:
     """List the folders that the nodes use, a shared one first, or else the one that the site file names.
 
-    A node knows its folder even without a quorum, and also if its own file names it. One of release 0.10.0 tells it
-    only after it has checked the files.
+    A node knows its folder even without a quorum, and also if its own file names it.
     """
     archives = sorted((status.node.archive for status in statuses), key=lambda archive: archive.folder != "shared")
-    in_use = dict.fromkeys(archive.directory or archive.restorable.directory for archive in archives)
+    in_use = dict.fromkeys(archive.directory for archive in archives)
     if folders := [Path(each) for each in in_use if os.path.isabs(each)]:
         return folders
     named = (await read_backups_table(client)).get("directory")

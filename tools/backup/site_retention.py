@@ -61,16 +61,16 @@ def _find_site_retention(session: Session, listed: Sequence[ListedBackup]) -> tu
 
 
 async def _ask_cluster(session: Session) -> dict[str, list[KeepNumbers]]:
-    """The retention of each node with a schedule, by the cluster's ID. Nodes of release 0.10.0 don't tell it."""
+    """The retention of each node with a schedule, by the cluster's ID."""
     async with session.client() as client:
         statuses = await statuses_of(client)
         archives = [status.node.archive for status in statuses if status.node.HasField("archive")]
-        told = (archive.retention for archive in archives if archive.HasField("retention"))
+        told = (archive.retention for archive in archives)
         found = [KeepNumbers(each.hourly, each.daily, each.weekly, each.monthly) for each in told]
         if not found and (table := await read_backups_table(client)):
             numbers = (table.get(f"keep_{period}", default) for period, default in asdict(KeepNumbers()).items())
             found = [KeepNumbers(*(number if isinstance(number, int) else 0 for number in numbers))]
-    return {statuses[0].cluster_id: found} if found or not archives else {}
+    return {statuses[0].cluster_id: found}
 
 
 def _combine(retentions: Iterable[KeepNumbers]) -> KeepNumbers:

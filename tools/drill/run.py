@@ -33,7 +33,6 @@ from cluster.state.core import digest
 from cluster.state.core.records import SCHEMA_VERSION
 from cluster.state.core.request_memory import CLIENTS, REQUESTS
 from cluster.state.core.store import LARGE_ORDERED_TABLES, USER_TABLES
-from cluster.state.site.commands import RecordDrillEvidence
 from cluster.state.tokens.records import PASSKEYS, TOKENS
 from datastore.datafile import iterate_with_pauses, read_data_file, state_digest
 from datastore.files import RealFiles
@@ -121,13 +120,11 @@ async def _record_result(session: Session, arguments: DrillArguments, result: Dr
         result.offsite_url = reader.access.options.url
     try:
         async with session.client(timeout_s=RECORD_S) as client:
-            statuses = await statuses_of(client)
-            folders = await list_site_folders(client, statuses)
+            folders = await list_site_folders(client, await statuses_of(client))
             why_ignored = await _explain_why_ignored(arguments, result, folders)
             if why_ignored:
                 session.output.note(why_ignored)
-            if not why_ignored or statuses[0].command_version >= RecordDrillEvidence.SINCE:
-                await client.record_drill(result, only_evidence=bool(why_ignored))
+            await client.record_drill(result, only_evidence=bool(why_ignored))
     except WatchwordError as error:
         session.output.note(f"warning: the result is not recorded: {error}")
 

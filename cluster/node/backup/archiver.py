@@ -31,7 +31,7 @@ from cluster.node.offload import SingleTaskWorker
 from cluster.node.pause_watch import FolderFinding
 from cluster.services.problems.comparisons import AHEAD, explain_foreign_entry
 from cluster.state.apply import State
-from cluster.state.members.commands import RecordForeignEntry, RecordForeignHistory
+from cluster.state.members.commands import RecordForeignHistory
 from cluster.state.members.foreign_entries import foreign_entry
 from cluster.state.members.origins import origins_of
 from datastore.archive import ArchiveSummary
@@ -229,9 +229,7 @@ class Archiver:
         elif now >= self._not_before:
             self._not_before = now + RETRY_S
             entry = (foreign.index, foreign.term, foreign.stamp_ms or 0, foreign.digest or b"", self._parted_ms)
-            command = RecordForeignEntry(*entry)
-            if self._applied.state.identity.command_version >= RecordForeignHistory.SINCE:
-                command = RecordForeignHistory(*entry, self._continuity.find_foreign_end_ms())
+            command = RecordForeignHistory(*entry, self._continuity.find_foreign_end_ms())
             self._applied.propose(command, lambda: None)
 
     def _report_other_writers(self, names: Sequence[str]) -> None:

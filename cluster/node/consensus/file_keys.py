@@ -20,7 +20,6 @@ from cluster.node.key_ring import lacks_current_kek, ring_of
 from cluster.node.offload import Offload
 from cluster.node.problems import Problems
 from cluster.node.storage.data_files import DataFiles
-from cluster.node.storage.journal_schema import journal_schema_for
 from cluster.node.storage.opened_node import OpenedNode
 from cluster.state.apply import State
 from cluster.state.core.results import Result
@@ -29,6 +28,7 @@ from cluster.state.members.key_rotation import list_members_behind, rotation
 from cluster.state.members.records import MEMBER_REPORTS, KeyRotation, MemberReport
 from datastore.errors import Damaged, DatastoreError, ForeignFile, NewerFormat, StorageFailed, WrongKey
 from datastore.keys import KeyEncryptionKey, KeyRing, new_data_key
+from datastore.segment import SCHEMA
 from watchword.version import __version__
 
 INTERVAL_S: Final = 0.2
@@ -103,13 +103,13 @@ class FileKeys:
         self._next_at = -math.inf
 
     def tick(self) -> None:
-        """Use the schema and the keys that the cluster wants, and take a step toward files that need no other keys."""
+        """Use the present schema and the cluster's keys, and take a step toward files that need no other keys."""
         now = self._monotonic()
         state = self._state()
         if now < self._next_at or not state.position.index:
             return
         self._next_at = now + INTERVAL_S
-        self._journal.raise_schema(journal_schema_for(state))
+        self._journal.raise_schema(SCHEMA)  # Stored by 0.10.0: a journal with counted nonces
         wanted = rotation(state)
         is_kek_missing = lacks_current_kek(wanted, self._held)
         self._set_problem(KEK_MISSING, _describe_missing_kek(wanted) if is_kek_missing else None)

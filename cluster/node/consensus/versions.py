@@ -21,7 +21,7 @@ from cluster.state.members import locations
 from cluster.state.members import reads as member_reads
 from cluster.state.members.commands import RaiseVersion, RaiseWithMigration, ReportMember, SetLocation
 from cluster.state.members.records import MemberReport
-from cluster.state.members.versions import common_version, is_served
+from cluster.state.members.versions import common_version, is_served, needs_migration
 from cluster.state.site.writing import latest_file
 
 INTERVAL_S: Final = 0.2
@@ -52,7 +52,7 @@ def find_due_version_rise(state: State) -> RaiseVersion | None:
     version = min(common_version(state), state.vocabulary.version)
     if version <= state.identity.command_version or state.settings.version_rise_held:
         return None
-    if state.identity.command_version < RaiseWithMigration.SINCE <= version:
+    if needs_migration(state, version):
         return RaiseWithMigration(version, has_directories_apart(latest_file(state)))
     # Below that, the migration does what the earlier releases did at their own rises.
     return RaiseVersion(version) if is_served(state) else None

@@ -18,13 +18,13 @@ _NUMBER_MAX: Final = 1 << 53
 _TIME_MS_MAX: Final = 1 << 45
 
 
-def command_for(request: messages.RecordDrillRequest, command_version: int) -> RecordDrill:
-    """During an upgrade, the result is recorded without its evidence. Raises CallError (INVALID_ARGUMENT)."""
+def command_for(request: messages.RecordDrillRequest) -> RecordDrill:
+    """Raises CallError (INVALID_ARGUMENT)."""
     drill = request.drill
     step = fields.shown_text("drill.failed_step", drill.failed_step, _WORD_BYTES_MAX)
     took_ms = fields.check_range("drill.recovery_ms", drill.recovery_ms, 0, _NUMBER_MAX)
     url = fields.shown_text("drill.offsite_url", drill.offsite_url, _URL_BYTES_MAX)
-    if request.only_evidence or (drill.HasField("evidence") and command_version >= RecordDrillEvidence.SINCE):
+    if request.only_evidence or drill.HasField("evidence"):
         return RecordDrillEvidence(step, took_ms, url, _check_evidence(drill.evidence), request.only_evidence)
     return RecordOffsiteDrill(step, took_ms, url) if url else RecordDrill(step, took_ms)
 

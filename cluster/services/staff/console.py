@@ -134,7 +134,7 @@ class ConsoleService(ConsoleReads):
         found = await run_in_slices(groups.page_of(state, counts, request, after, limit + 1, now_ms))
         page = found[:limit]
         following = encode_page_token(f"{page[-1].source}:{page[-1].name}") if found[limit:] else ""
-        # The consoles of release 0.10.0 ask for `rules_have_sources`.
+        # The contract promises that `rules_have_sources` is always true.
         return ListGroupsResponse(groups=page, next_page_token=following, rules_have_sources=True)
 
     async def ExplainPerson(

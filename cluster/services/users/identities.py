@@ -98,11 +98,10 @@ class IdentityAuthentication(authentication_pb2_grpc.AuthenticationServicer):
         )
 
     async def GetAcrRules(
-        self, _request: messages.GetAcrRulesRequest, context: Context
+        self, _request: messages.GetAcrRulesRequest, _context: Context
     ) -> messages.GetAcrRulesResponse:
-        """Only the pages of release 0.10.0 ask, and take a missing answer for "any method"."""
-        state = await self._gateway.read_latest_state(context)
-        return messages.GetAcrRulesResponse(any_method=bool(state.settings.acr_any_method))
+        """No cluster that serves has the retired setting `acr_any_method`. The call is a part of the contract."""
+        return messages.GetAcrRulesResponse(any_method=False)
 
 
 class IdentityAdministration(administration_pb2_grpc.AdministrationServicer):

@@ -120,6 +120,11 @@ def can_propose(reads: Reads, command: Command) -> bool:
     return needed_version(command) <= command_version_of(reads)
 
 
+def needs_migration(reads: Reads, version: int) -> bool:
+    """Whether the rise to this version has to migrate what an older release has stored."""
+    return command_version_of(reads) < RaiseWithMigration.SINCE <= version
+
+
 def is_served(reads: Reads) -> bool:
     """Whether this program signs users in at the cluster's version. That is the previous release's, or later."""
     return command_version_of(reads) >= VERSION_SERVED_MIN

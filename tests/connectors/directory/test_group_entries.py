@@ -20,7 +20,7 @@ from tests.support.directory.examples import GROUPS, PEOPLE, STAFF, VPN
 from tests.support.directory.hidden import Connector, binary, domain
 from tests.support.directory.servers import ldif, modification
 from tests.support.rules.examples import rule
-from tests.support.rules.organization import held_node, organization, problems
+from tests.support.rules.organization import organization, problems, unmigrated_node
 from watchword.v1.groups_pb2 import ListGroupsRequest
 
 __all__ = ["domain"]  # fixtures
@@ -204,7 +204,7 @@ async def test_members_from_another_forest_are_matched_by_their_sids(domain, tmp
     (tmp_path / "b").mkdir()
     other = await asyncio.to_thread(samba.Domain, tmp_path / "b" / "dc", examples.domain_entries(), "second")
     with closing(other):
-        async with organization(tmp_path, held_node()) as org:
+        async with organization(tmp_path, unmigrated_node()) as org:
             first = Connector(org, tmp_path, samba.READER_PASSWORD, examples.active_directory(domain))
             # Both domains have the same accounts, so the second one's users are named without the domain.
             text = 'lease = "directory-b"\n' + examples.active_directory(other)

@@ -13,7 +13,7 @@ from tests.support.directory import examples, openldap, samba
 from tests.support.directory.examples import PEOPLE, STAFF
 from tests.support.directory.hidden import Connector, domain
 from tests.support.directory.servers import ldif, modification
-from tests.support.rules.organization import held_node, organization, problems
+from tests.support.rules.organization import organization, problems, unmigrated_node
 from watchword.errors import InvalidArgument
 from watchword.v1.administration_pb2 import ROLE_OPERATOR
 from watchword.v1.identities_pb2 import AccountState
@@ -44,7 +44,7 @@ async def with_leavers(folder, names, most=500, node=None):
 
 
 async def test_status_names_a_leaver_and_a_run_disables_the_leaver_once_the_version_has_risen(tmp_path):
-    async with with_leavers(tmp_path, ["lena", "otto"], node=held_node()) as (org, slapd, connector):
+    async with with_leavers(tmp_path, ["lena", "otto"], node=unmigrated_node()) as (org, slapd, connector):
         await org.operator.set_user_role("lena", ROLE_OPERATOR)
         await connector.sync()
         assert await org.verify("lena", "vpn") == "ACCEPTED"
@@ -78,7 +78,7 @@ async def test_status_names_a_leaver_and_a_run_disables_the_leaver_once_the_vers
 
 async def test_leavers_neither_need_an_approval_nor_wait_for_one(tmp_path):
     names = [f"leaver{number}" for number in range(105)]
-    async with with_leavers(tmp_path, names, node=held_node()) as (org, slapd, connector):
+    async with with_leavers(tmp_path, names, node=unmigrated_node()) as (org, slapd, connector):
         connector.departures_max = 0
         slapd.change(examples.entry("berta"))
         await connector.sync()

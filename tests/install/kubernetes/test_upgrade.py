@@ -90,7 +90,7 @@ def test_an_upgrade_costs_no_sign_in_and_changes_nothing_that_lasts(admin):
     facts = lasting_facts(admin)
 
     with admin.without_a_failed_sign_in():
-        admin.run("helm upgrade $RELEASE $CHART --reuse-values --set image=$IMAGE && settled && save_values")
+        admin.run("save_values && change image=$IMAGE")
         admin.until_whole()
         admin.run("ww drill --stored")
 

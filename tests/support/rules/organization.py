@@ -39,6 +39,7 @@ from watchword.v1 import self_service_pb2 as self_service
 from watchword.v1 import settings_pb2
 from watchword.v1.errands_pb2 import Errand
 
+UNMIGRATED_VERSION = RaiseWithMigration.SINCE - 1
 ORIGIN = "https://mfa.example.org"
 PHONE = "+493023125001"
 DAY_MS = 24 * 3600 * 1000
@@ -94,7 +95,8 @@ class Organization(Site):
         assert result is None, result
         if token:
             secret = self._secret(user_id)  # a deleted user with this name has had the same one
-            await self.operator.add_token(user_id, administration.TOKEN_TYPE_TOTP, secret=secret, revive=True)
+            revive = self.node.state.identity.command_version > UNMIGRATED_VERSION
+        await self.operator.add_token(user_id, administration.TOKEN_TYPE_TOTP, secret=secret, revive=revive)
 
     def date(self, days: int) -> date:
         """The date so many days after the node's time."""
@@ -200,8 +202,13 @@ async def organization(folder: Path, node: RecordingNode | None = None) -> Async
 
 
 def held_node() -> RecordingNode:
-    """A node whose version is held after an upgrade. It still has the unsafe values of the retired settings."""
+    """A node whose version is held after an upgrade from the previous release."""
     return RecordingNode(command_version=VERSION - 1)
+
+
+def unmigrated_node() -> RecordingNode:
+    """A node that stores data as before the migration, with the unsafe values of the retired settings."""
+    return RecordingNode(command_version=UNMIGRATED_VERSION)
 
 
 def problems(org):

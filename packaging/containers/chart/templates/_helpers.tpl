@@ -1,8 +1,3 @@
-{{- /*
-`helm upgrade --reuse-values` takes the defaults from the former chart. So every value that 0.9.0 didn't have can be
-missing, and its default stands in the templates.
-*/}}
-
 {{- define "watchword.name" -}}
 {{ .Values.fullnameOverride | default .Release.Name }}
 {{- end }}
@@ -15,10 +10,10 @@ missing, and its default stands in the templates.
 {{/* An object's metadata. The arguments are `root`, `name`, and optionally its own `labels` and `annotations`. */}}
 {{- define "watchword.metadata" -}}
 name: {{ .name }}
-{{- with merge (dict) (.labels | default dict) (.root.Values.commonLabels | default dict) }}
+{{- with merge (dict) (.labels | default dict) .root.Values.commonLabels }}
 labels: {{ toJson . }}
 {{- end }}
-{{- with merge (dict) (.annotations | default dict) (.root.Values.commonAnnotations | default dict) }}
+{{- with merge (dict) (.annotations | default dict) .root.Values.commonAnnotations }}
 annotations: {{ toJson . }}
 {{- end }}
 {{- end }}
@@ -62,13 +57,13 @@ annotations: {{ toJson . }}
 
 {{/* Empty if the pods use the namespace's default account. */}}
 {{- define "watchword.serviceAccount" -}}
-{{- $account := .Values.serviceAccount | default dict }}
+{{- $account := .Values.serviceAccount }}
 {{- if $account.name }}{{ $account.name }}{{ else if $account.create }}{{ include "watchword.name" . }}{{ end }}
 {{- end }}
 
 {{/* Empty unless a controller publishes the pages. */}}
 {{- define "watchword.hasWeb" -}}
-{{- if and (.Values.web).enabled (not .Values.rehearsal) }}true{{ end }}
+{{- if and .Values.web.enabled (not .Values.rehearsal) }}true{{ end }}
 {{- end }}
 
 {{- define "watchword.podSecurityContext" -}}

@@ -1,5 +1,5 @@
 {{- /* With the live site's values, a rehearsal uses the account that these name. */}}
-{{- if and (.Values.serviceAccount).create (not (and .Values.rehearsal .Values.serviceAccount.name)) }}
+{{- if and .Values.serviceAccount.create (not (and .Values.rehearsal .Values.serviceAccount.name)) }}
 {{- $name := include "watchword.serviceAccount" . }}
 apiVersion: v1
 kind: ServiceAccount

@@ -22,7 +22,7 @@ spec:
     - {name: tls-grpc, port: 7400}
 {{- $signIn := .Values.loadBalancer }}
 {{- if $signIn.enabled }}
-{{- $type := $signIn.type | default "LoadBalancer" }}
+{{- $type := $signIn.type }}
 {{- $offered := $ports.gateways }}
 {{- if not (include "watchword.hasWeb" .) }}
 {{- $offered = concat $offered $ports.browsers }}

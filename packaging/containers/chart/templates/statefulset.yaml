@@ -17,8 +17,8 @@ spec:
     matchLabels: {{ $selector }}
   template:
     metadata:
-      labels: {{ merge (fromYaml $selector) (.Values.podLabels | default dict) (.Values.commonLabels | default dict) | toJson }}
-      {{- with merge (dict) (.Values.podAnnotations | default dict) (.Values.commonAnnotations | default dict) }}
+      labels: {{ merge (fromYaml $selector) .Values.podLabels .Values.commonLabels | toJson }}
+      {{- with merge (dict) .Values.podAnnotations .Values.commonAnnotations }}
       annotations: {{ toJson . }}
       {{- end }}
     spec:

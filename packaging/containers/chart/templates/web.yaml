@@ -31,7 +31,7 @@ spec:
         {{- range concat $ports.cluster $ports.gateways }}
         - {port: {{ .port }}, protocol: {{ .protocol | default "TCP" }}}
         {{- end }}
-{{- if ($web.ingress).enabled }}
+{{- if $web.ingress.enabled }}
 {{- $host := required "web.ingress.host must have the host name of the pages" $web.ingress.host }}
 ---
 apiVersion: networking.k8s.io/v1
@@ -53,6 +53,6 @@ spec:
             backend:
               service: {name: {{ $name }}, port: {name: https}}
 {{- end }}
-{{- else if and ((.Values.web).ingress).enabled (not .Values.rehearsal) }}
+{{- else if and .Values.web.ingress.enabled (not .Values.rehearsal) }}
 {{- fail "web.ingress.enabled needs web.enabled" }}
 {{- end }}
