@@ -96,7 +96,7 @@ class Organization(Site):
         if token:
             secret = self._secret(user_id)  # a deleted user with this name has had the same one
             revive = self.node.state.identity.command_version > UNMIGRATED_VERSION
-        await self.operator.add_token(user_id, administration.TOKEN_TYPE_TOTP, secret=secret, revive=revive)
+            await self.operator.add_token(user_id, administration.TOKEN_TYPE_TOTP, secret=secret, revive=revive)
 
     def date(self, days: int) -> date:
         """The date so many days after the node's time."""
