@@ -8,7 +8,6 @@ matches or how many digits are correct. Codes are compared as integers with XOR,
 """
 
 import hashlib
-from collections.abc import Iterable
 from enum import IntEnum
 from struct import Struct
 from typing import Final, NamedTuple
@@ -111,11 +110,6 @@ def code_at(otp: Otp, position: int) -> str:
     return f"{codes(otp, position, 1)[0]:0{otp.digits}}"
 
 
-def is_one_of(otp: Otp, code: str, positions: Iterable[int]) -> bool:
-    """Whether it is the code of one of these positions. All of them are computed and compared."""
-    return sum(len(_find_matching_positions(otp, code, position, position)) for position in positions) > 0
-
-
 def step_at(now_ms: int, period_s: int) -> int:
     """The time step at that time, with T0 = 0 (RFC 6238, section 4.2)."""
     return now_ms // (1000 * period_s)
@@ -128,10 +122,10 @@ def search_hotp(otp: Otp, code: str, counter: int, window: HotpWindow) -> Outcom
     accepted as a new code.
     """
     first = max(0, counter - 1)
-    matches = _find_matching_positions(otp, code, first, min(counter + window.ahead, POSITION_MAX))
+    matches = find_positions(otp, code, first, min(counter + window.ahead, POSITION_MAX))
     if not matches:
         earliest = max(0, counter - window.behind)
-        behind = _find_matching_positions(otp, code, earliest, counter - 2)
+        behind = find_positions(otp, code, earliest, counter - 2)
         return Outcome(Verdict.REPLAYED, -1) if behind else Outcome(Verdict.WRONG, -1)
     if matches[0] < counter:
         return Outcome(Verdict.REPLAYED, -1)
@@ -145,11 +139,11 @@ def search_totp(otp: Otp, code: str, expected: int, last_used: int, window: Totp
     for a token that was never used. The code of `last_used` is a replay at any later time.
     """
     first = expected - window.around
-    matches = _find_matching_positions(otp, code, first, expected + window.around)
+    matches = find_positions(otp, code, first, expected + window.around)
     if matches:
         return Outcome(Verdict.REPLAYED, -1) if matches[0] <= last_used else Outcome(Verdict.ACCEPTED, matches[0])
-    behind = _find_matching_positions(otp, code, first - window.behind, first - 1)
-    last = _find_matching_positions(otp, code, last_used, last_used)
+    behind = find_positions(otp, code, first - window.behind, first - 1)
+    last = find_positions(otp, code, last_used, last_used)
     if last or (behind and behind[0] <= last_used):
         return Outcome(Verdict.REPLAYED, -1)
     return Outcome(Verdict.TOO_OLD if behind else Verdict.WRONG, -1)
@@ -175,7 +169,7 @@ def resynchronise(otp: Otp, pair: tuple[str, str], first: int, count: int) -> in
     return start + hits[0] if hits else None
 
 
-def _find_matching_positions(otp: Otp, code: str, first: int, last: int) -> list[int]:
+def find_positions(otp: Otp, code: str, first: int, last: int) -> list[int]:
     """The positions from `first` to `last`, both included, with this code. All of them are computed and compared."""
     first = max(0, first)
     wanted = _code_to_int(otp, code)

@@ -23,6 +23,7 @@ from watchword.v1.problems_pb2 import (
 Answers = Mapping[str, GetStatusResponse | WatchwordError]  # by endpoint
 
 CLOCK_WAS_AHEAD: Final = "clock was ahead"  # in the error of a resync, whose reason is that of wrong codes
+RECOVERY_HAS_SKIPPED: Final = "a restore or failover has skipped"  # the same, also of a confirmation
 NO_QUORUM: Final = "no_quorum"
 NO_NODE_SERVES: Final = "no_node_serves"
 NODE_AWAY: Final = "node_away"

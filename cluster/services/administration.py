@@ -2,7 +2,6 @@
 
 import asyncio
 from collections.abc import Callable
-from datetime import UTC, datetime
 from typing import Any, Final
 
 from grpc import aio
@@ -20,6 +19,7 @@ from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.owned.listing import check_may_list, prefix_in
 from cluster.services.owned.owner_calls import calls_of_owner
 from cluster.services.settings.settings import SettingsAdministration
+from cluster.services.sign_in.restored_codes import explain_refused_resync
 from cluster.services.sign_in.sign_ins import SignIns
 from cluster.services.tokens.codes import CodeAdministration
 from cluster.services.tokens.deleted_tokens import DeletedTokenAdministration
@@ -41,7 +41,6 @@ from cluster.state.sign_in import reads as sign_in_reads
 from cluster.state.sign_in.attempts import locked_anywhere_until_ms
 from cluster.state.tokens import commands as token_commands
 from cluster.state.tokens import reads as token_reads
-from cluster.state.tokens.code_search import used_up_until_ms
 from cluster.state.tokens.commands import (
     AddNumberedToken,
     ConfirmToken,
@@ -212,13 +211,7 @@ class AdministrationService(
         except CallError as error:
             if error.reason != ErrorKind.FIRST_CODE.reason:
                 raise
-            # The codes were not found. Say so more exactly if the token has used them up by running ahead.
-            state = self._gateway.state
-            token = state.read(TOKENS, command.token_id.encode())
-            if token and (until_ms := used_up_until_ms(token, state.position.stamp_ms, state.rules)):
-                until = datetime.fromtimestamp(until_ms // 1000, UTC)
-                raise CallError(ErrorKind.USED_UP_CODES, f"{until:%Y-%m-%d %H:%M:%S} UTC") from None
-            raise
+            raise explain_refused_resync(self._gateway.state, command, error) from None
         state = self._gateway.state
         token = state.read(TOKENS, command.token_id.encode())
         until_ms = locked_anywhere_until_ms(state, token.user_id.encode(), state.position.stamp_ms) if token else 0

@@ -29,7 +29,7 @@ from cluster.state.sessions import records as session_records
 from cluster.state.site import records as site_records
 from cluster.state.staff import records as staff_records
 from cluster.state.tokens import records as token_records
-from watchword.problems import CLOCK_WAS_AHEAD
+from watchword.problems import CLOCK_WAS_AHEAD, RECOVERY_HAS_SKIPPED
 
 DOMAIN: Final = "watchword"
 DETAILS_KEY: Final = "grpc-status-details-bin"
@@ -70,6 +70,7 @@ _INVITE: Final = "ask an operator for a new token (`watchword node invite`)"
 _NEW_CODE: Final = "run `watchword machine code` on a machine of the cluster for a new one"
 _NEW_KEY: Final = "ask an operator for a new key (`watchword api-key add`)"
 _NEXT_CODE: Final = "try the token's next code"
+_LATER_CODES: Final = "try the token's later codes, which counts as no failure"
 
 
 @unique
@@ -308,6 +309,15 @@ class ErrorKind(Enum):
     CODE = _precondition("the code is not one that the token shows now", _NEXT_CODE, "code", "CODE_NOT_ACCEPTED")
     FIRST_CODE = _precondition(
         "the two codes are not consecutive codes of this token", _NEXT_CODE, "first_code", "CODE_NOT_ACCEPTED"
+    )
+    SKIPPED_CODE = _precondition(
+        f"{RECOVERY_HAS_SKIPPED} this code, since it may have been used", _LATER_CODES, "code", "CODE_NOT_ACCEPTED"
+    )
+    SKIPPED_CODES = _precondition(
+        f"{RECOVERY_HAS_SKIPPED} these codes, since they may have been used",
+        _LATER_CODES,
+        "first_code",
+        "CODE_NOT_ACCEPTED",
     )
     USED_UP_CODES = _precondition(
         f"the codes were not accepted: this token's {CLOCK_WAS_AHEAD}, so its codes until {{time}} are used up",

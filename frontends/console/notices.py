@@ -99,6 +99,9 @@ WRONG: Final[Mapping[str, str]] = {
     "clock_was_ahead": said(
         "The device’s clock was ahead, and its codes up to that time are used up. A resync can’t bring them back."
     ),
+    "codes_skipped": said(
+        "A restore has skipped this code. Press the token’s button repeatedly, or wait a few minutes, and try again."
+    ),
     "codes_locked": said("Too many wrong codes or PINs were entered. Unlock the user, and try again."),
     "code_wrong": said("This code is not from this device."),
     "no_token": said("There is no token with this serial number."),

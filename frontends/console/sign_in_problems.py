@@ -147,6 +147,14 @@ KINDS: Final[Mapping[str, Plain]] = {
         said("Locked out of the portal until %(until)s."),
         said("There were too many failed attempts. Applications that check a password first still work."),
     ),
+    "BUDGET_USED_UP": Plain(
+        said("The failure budget of “%(detail)s” is used up until %(until)s."),
+        said(
+            "Failed sign-ins of all users there in this hour: %(count)s. Without a password, codes work there only "
+            "from IP addresses that the user has used recently. If this is no attack, an operator can raise the "
+            "setting failure_budget_hour."
+        ),
+    ),
     "PIN_DUE": Plain(
         said("The PIN must be changed."),
         said(
@@ -336,6 +344,10 @@ WITH_DETAIL: Final[Mapping[str, Plain]] = {
             "On a new phone, the app may still show the old account. Ask the user to try the newest one. If there is "
             "no other, remove the device and send a setup link."
         ),
+    ),
+    "CODE_RESTORED counter": Plain(
+        KINDS["CODE_RESTORED"].title,
+        said("Ask the user to press the token’s button until a code works. These attempts cause no lockout."),
     ),
     "TOKEN_OUT_OF_STEP counter": Plain(
         said("The token is out of sync."),

@@ -28,7 +28,7 @@ from frontends.web.forms import form_of
 from frontends.web.languages import said, translated
 from watchword import errors
 from watchword.names import normalised_name
-from watchword.problems import CLOCK_WAS_AHEAD
+from watchword.problems import CLOCK_WAS_AHEAD, RECOVERY_HAS_SKIPPED
 
 # The durations offered for a bypass and for a block. These are enough for a helpdesk call.
 BYPASS_S: Final = {300: said("5 minutes"), 3_600: said("1 hour"), 28_800: said("8 hours"), 86_400: said("1 day")}
@@ -250,6 +250,8 @@ class UserForms:
             if error.reason not in _ABOUT_INPUT or name not in WRONG:
                 raise
             notice = REFUSED.get(error.reason, WRONG[name])
+            if RECOVERY_HAS_SKIPPED in error.message:
+                notice = "codes_skipped"
             return await self._ask(staff.with_refusal(form, notice, FORMS[name].fields[0].name), name, user, token)
         return self.to_user(staff, user, FORMS[name].done)
 

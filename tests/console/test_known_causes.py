@@ -7,6 +7,7 @@ from pathlib import Path
 import httpx
 import pytest
 
+from cluster.state.tokens.records import TOKENS
 from factors.otp import Algorithm, Otp, code_at
 from frontends.console.notices import WRONG
 from tests.support.console.desk import Desk, desk, text_of
@@ -15,9 +16,12 @@ from tests.support.radius.asking import CHALLENGE, REJECT
 from tests.support.radius.in_process import client, written
 from tests.support.radius.openldap import PASSWORD, PEOPLE, SERVICE_PASSWORD, OpenLdap
 from tests.support.rules.front_ends import asked, radius
+from tests.support.state.fixtures import hotp
+from tests.support.state.skipping import skip_codes
 from watchword.errors import FailedPrecondition
-from watchword.v1.administration_pb2 import TOKEN_TYPE_TOTP
+from watchword.v1.administration_pb2 import TOKEN_TYPE_HOTP, TOKEN_TYPE_TOTP
 from watchword.v1.people_pb2 import Person, PersonChange
+from watchword.v1.settings_pb2 import Settings
 
 __all__ = ["desk"]  # fixtures
 SECRET = b"the secret of a phone"
@@ -85,6 +89,32 @@ async def test_a_clock_that_was_ahead_is_named_with_the_time_at_which_codes_work
     node.now_ms = until_ms
     assert (await frontend.verify("anna", code())).accepted
     assert await problems() == []
+
+
+async def test_skipped_codes_are_explained_at_a_resync_and_lock_nobody(desk: Desk) -> None:
+    token = (await desk.operator.add_token("anna", TOKEN_TYPE_HOTP)).token_id
+    secret = desk.cluster.node.state.read(TOKENS, token.encode()).secret
+    skip_codes(desk.cluster.node, 20, token)
+    for counter in range(0, 18, 2):
+        with pytest.raises(FailedPrecondition, match=f"has skipped these codes.* next {18 - counter} codes") as refusal:
+            await desk.operator.resync_token(token, hotp(counter, secret), hotp(counter + 1, secret))
+        assert refusal.value.reason == "CODE_NOT_ACCEPTED"
+    with pytest.raises(FailedPrecondition, match="its next code works"):
+        await desk.operator.resync_token(token, hotp(19, secret), hotp(20, secret))
+    form = await desk.get(f"/person/resync?user=anna&token={token}")
+    page = await desk.send(form, "/person/resync", first=hotp(0, secret), second=hotp(1, secret))
+    assert alert(page) == WRONG["codes_skipped"]
+    assert not (await desk.cluster.frontend.verify("anna", hotp(5, secret))).accepted
+    assert "press the token’s button until a code works" in text_of(await desk.get("/person?user=anna"))
+    await desk.operator.resync_token(token, hotp(20, secret), hotp(21, secret))
+
+
+async def test_a_used_up_failure_budget_is_named_on_the_users_page(desk: Desk) -> None:
+    await desk.operator.add_token("anna", TOKEN_TYPE_TOTP, secret=SECRET)
+    await desk.operator.set_settings(Settings(failure_budget_hour=2))
+    for name in ("one", "two"):
+        await desk.cluster.frontend.verify(name, "000000", application="shop", without_password=True)
+    assert "The failure budget of “shop” is used up until" in text_of(await desk.get("/person?user=anna"))
 
 
 async def test_too_many_wrong_codes_at_a_resync_lead_to_unlock(desk: Desk) -> None:

@@ -5,7 +5,7 @@ import pytest
 from factors.ms_chap import (
     Exchange,
     authenticator_response,
-    is_response_of,
+    find_password,
     master_key,
     md4,
     response_of,
@@ -34,8 +34,12 @@ def test_md4(text: str, digest: str) -> None:
 
 def test_the_response_and_its_answer() -> None:
     assert response_of(PASSWORD, EXCHANGE.challenge) == EXCHANGE.response
-    assert is_response_of(PASSWORD, EXCHANGE)
-    assert not is_response_of("clientpass", EXCHANGE)
+    others = ["", "clientpass", "a password of more than one block", *(f"{number:06}" for number in range(50))]
+    assert find_password(others, EXCHANGE) is None
+    assert find_password([*others[:20], PASSWORD, *others[20:]], EXCHANGE) == PASSWORD
+    assert find_password([PASSWORD], EXCHANGE._replace(response=EXCHANGE.response[:8] + bytes(16))) is None
+    for other in others:
+        assert find_password(others, Exchange(bytes(8), response_of(other, bytes(8)))) == other
     assert authenticator_response(PASSWORD, EXCHANGE) == bytes.fromhex("407A5589115FD0D6209F510FE9C04566932CDA56")
 
 

@@ -1,6 +1,6 @@
 """Mutants for causes that must not be reported as something else, and for the way back to a mobile app."""
 
-from cluster.services.administration import AdministrationService
+from cluster.services.sign_in.restored_codes import explain_refused_resync
 from cluster.state.sign_in import problems
 from frontends.password import refusals
 from frontends.password.directory import Directory
@@ -18,7 +18,7 @@ MUTANTS = (
          ("ambiguous-not-found", Directory._find, "if has_matches:", "if False:", _LOST)),
     *_of(KNOWN, f"{_TEST}a_clock_that_was_ahead_is_named_with_the_time_at_which_codes_work_again",
          ("ahead-other-device", problems._find_recent_problems, " and not is_explained", "", _LOST),
-         ("ahead-not-consecutive", AdministrationService.ResyncToken, "if token and", "if False and", _LOST)),
+         ("ahead-not-consecutive", explain_refused_resync, "if until_ms := used", "if False and used", _LOST)),
     *_of("only a password that the directory has counted uses a try",
          "first_factor/test_flow.py::test_a_password_that_no_domain_controller_has_checked_uses_no_try",
          ("unchecked-is-wrong", refusals.refusal_of, " or is_unchecked(message)", "", "has used a try"),

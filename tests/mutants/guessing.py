@@ -6,8 +6,8 @@ from cluster.state.break_in import new_keys
 from cluster.state.challenges import jobs
 from cluster.state.disconnects import queue
 from cluster.state.mail import new_methods
-from cluster.state.sign_in import attempts, authentication, failures, retries
-from cluster.state.tokens import lifecycle
+from cluster.state.sign_in import attempts, authentication, failure_budget, failures, problems, retries
+from cluster.state.tokens import lifecycle, skipped_codes
 from factors.lockout import Streak
 from frontends.sign_in.binds import Binds
 from tests.mutants.directory import _of
@@ -15,10 +15,28 @@ from tests.mutants.permitted import REVIEW
 
 ENDS, BLIND = "guessing comes to an end", "no answer tells a secret for free"
 _CALLS, _LOCKS = "sign_in/test_guessing.py::test_", "state/test_long_locks.py::test_"
+ONLY_GUESSES, _COUNTED = "a guard against guessing counts only guesses", "state/test_counted_guesses.py::test_"
 _ENDLESS, _TOLD = "guessing doesn't end", "tells the right secret"
 
 # fmt: off
 MUTANTS = (
+    *_of(ONLY_GUESSES, f"{_COUNTED}the_first_thousand_skipped_codes_count_nowhere[portal]",
+         ("skipped-hundred", skipped_codes.is_skipped, "= SEARCHED_MAX if", "= 100 if", "was counted"),
+         ("skipped-costs-budget", authentication._charge_budget, "if is_excused and", "if False and", "was counted")),
+    *_of(ONLY_GUESSES, f"{_COUNTED}the_first_thousand_skipped_codes_count_nowhere[resync]",
+         ("skipped-at-resync", lifecycle.resync_token, "if is_skipped and", "if False and", "was counted")),
+    *_of(ONLY_GUESSES, f"{_COUNTED}the_first_thousand_skipped_codes_count_nowhere[confirm]",
+         ("skipped-at-confirm", lifecycle.confirm_token, "skipped_codes.is_skipped(token, code, context)", "False",
+          "was counted")),
+    *_of(ENDS, f"{_COUNTED}a_skipped_code_is_no_free_guess_of_a_resyncs_other_code",
+         ("skipped-half-pair", skipped_codes.find_pair, "if first_positions and", "if", "a free guess")),
+    *_of(ENDS, f"{_COUNTED}a_code_that_never_counts_is_no_free_guess_of_another_token[disabled]",
+         ("excused-code-guesses", authentication._refuse_free_guess, "if not other_ids", "if True", "a free guess")),
+    *_of(ONLY_GUESSES, f"{_COUNTED}one_name_cannot_use_up_the_budget[100-nobody]",
+         ("name-without-share", failure_budget._take_from_share, "return False", "pass", "kept out")),
+    *_of(ENDS, f"{_COUNTED}many_names_use_up_the_budget_and_it_is_named_until_it_ends",
+         ("names-share-one", failure_budget._take_from_share, "(budget_key, name)", "budget_key", "beyond the budget"),
+         ("budget-unnamed", problems.explain, "_find_used_up_budgets(case)", "()", "is not named")),
     *_of(ENDS, f"{_CALLS}a_year_allows_at_most_100_guesses[slowly-verify-False]",
          ("guess-codes", authentication._effect_of_locks, "not lock.long_until_ms", "True", _ENDLESS)),
     *_of(ENDS, f"{_CALLS}a_year_allows_at_most_100_guesses[slowly-confirm_pin-False]",

@@ -2,6 +2,7 @@
 
 from msgspec.structs import replace
 
+from cluster.services.sign_in.ms_chap import typed_text
 from cluster.state.core.results import Reason
 from cluster.state.settings.records import Rules
 from cluster.state.sign_in.authentication import NO_TOKEN
@@ -115,8 +116,12 @@ async def add_counting_token(server: RunningServer) -> None:
 
 def test_the_codes_that_a_restore_closed_are_searched() -> None:
     """Otherwise such a code is a failure, not RESTORED."""
-    token = replace(NO_TOKEN, type=TokenType.HOTP, period_s=0, counter=60, closed=50)
-    assert code_at(token.otp, 10) in codes_around(token, START_MS, Rules.from_settings(settings_with()))
+    token = replace(NO_TOKEN, type=TokenType.HOTP, period_s=0, counter=1510, closed=1500)
+    candidates = codes_around(token, START_MS, Rules.from_settings(settings_with()))
+    for counter in (10, 1009, 1010):
+        typed = code_at(token.otp, counter)
+        found = typed_text(candidates, Exchange(CHALLENGE, response_of(typed, CHALLENGE)))
+        assert found == (typed if counter < 1010 else "")
 
 
 async def test_an_old_code_is_one_failure_after_other_sign_ins(

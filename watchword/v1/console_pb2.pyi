@@ -166,6 +166,10 @@ class _HindranceKindEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_Hindran
     """Short codes and PINs are refused until `until_ms`, after `count` failures in a row. `detail` is "without password"
     if sign-ins that check a password first still work.
     """
+    HINDRANCE_KIND_BUDGET_USED_UP: _HindranceKind.ValueType  # 33
+    """The failure budget of the application `detail` is used up until `until_ms`, by `count` failures of all users. It
+    refuses codes without a password, except from IP addresses where the user has signed in recently.
+    """
     HINDRANCE_KIND_CODE_WRONG: _HindranceKind.ValueType  # 40
     """Problems with the latest attempts, which occurred `count` times since the last acceptance.
 
@@ -182,7 +186,7 @@ class _HindranceKindEnumTypeWrapper(_enum_type_wrapper._EnumTypeWrapper[_Hindran
     ahead, and its codes until `until_ms` are used up.
     """
     HINDRANCE_KIND_CODE_RESTORED: _HindranceKind.ValueType  # 43
-    """The code may have been used before a restore. The next one works."""
+    """The code may have been used before a restore. A later one works. `detail` is "counter" if waiting doesn't help."""
     HINDRANCE_KIND_CALL_DENIED: _HindranceKind.ValueType  # 44
     """The user hung up or denied the request."""
     HINDRANCE_KIND_CALL_NOT_REACHED: _HindranceKind.ValueType  # 45
@@ -308,6 +312,10 @@ HINDRANCE_KIND_LONG_LOCK: HindranceKind.ValueType  # 32
 """Short codes and PINs are refused until `until_ms`, after `count` failures in a row. `detail` is "without password"
 if sign-ins that check a password first still work.
 """
+HINDRANCE_KIND_BUDGET_USED_UP: HindranceKind.ValueType  # 33
+"""The failure budget of the application `detail` is used up until `until_ms`, by `count` failures of all users. It
+refuses codes without a password, except from IP addresses where the user has signed in recently.
+"""
 HINDRANCE_KIND_CODE_WRONG: HindranceKind.ValueType  # 40
 """Problems with the latest attempts, which occurred `count` times since the last acceptance.
 
@@ -324,7 +332,7 @@ HINDRANCE_KIND_TOKEN_OUT_OF_STEP: HindranceKind.ValueType  # 42
 ahead, and its codes until `until_ms` are used up.
 """
 HINDRANCE_KIND_CODE_RESTORED: HindranceKind.ValueType  # 43
-"""The code may have been used before a restore. The next one works."""
+"""The code may have been used before a restore. A later one works. `detail` is "counter" if waiting doesn't help."""
 HINDRANCE_KIND_CALL_DENIED: HindranceKind.ValueType  # 44
 """The user hung up or denied the request."""
 HINDRANCE_KIND_CALL_NOT_REACHED: HindranceKind.ValueType  # 45

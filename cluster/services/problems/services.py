@@ -1,6 +1,7 @@
 """The problems that follow from the replicated state: of connectors, sign-ins, rules and clients. It is pure."""
 
 from collections.abc import Iterator
+from datetime import UTC, datetime
 from itertools import islice
 from typing import Final
 
@@ -211,13 +212,15 @@ def _find_sign_in_problems(state: State, now_ms: int) -> Iterator[SiteProblem]:
     if waiting := state.count(WAITING_CHANGES):
         text = "a directory wants to change staff: review it with `watchword user approve`"
         yield warning("change_waits", text, count=waiting)
-    for application, failures in failure_budget.list_failures(state, now_ms):
-        if 0 < state.settings.failure_budget_hour <= failures:
-            text = (
-                "too many sign-ins without a password have failed in this hour: look for an attack in the audit trail"
-            )
-            until_ms = (now_ms // HOUR_MS + 1) * HOUR_MS
-            yield critical("failure_budget", text, subject=application, count=failures, until_ms=until_ms)
+    budget = state.settings.failure_budget_hour
+    for application, failures in failure_budget.list_used_up(state, budget, now_ms):
+        until_ms = failure_budget.end_ms(now_ms)
+        text = (
+            f"the failure budget of {budget:,} sign-ins without a password is used up, so codes from new IP addresses"
+            f" are refused until {datetime.fromtimestamp(until_ms // 1000, UTC):%H:%M} UTC: look for an attack with"
+            " `watchword events`, or raise the setting failure_budget_hour"
+        )
+        yield critical("failure_budget", text, subject=application, count=failures, until_ms=until_ms)
 
 
 def find_client_problems(state: State, identity: str, now_ms: int) -> Iterator[SiteProblem]:

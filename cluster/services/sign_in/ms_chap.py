@@ -14,7 +14,7 @@ from cluster.state.sign_in.authentication import NO_TOKEN
 from cluster.state.tokens.code_search import codes_around
 from cluster.state.tokens.records import TOKENS, TokenStatus
 from cluster.state.users.records import USERS
-from factors.ms_chap import Exchange, is_response_of
+from factors.ms_chap import Exchange, find_password
 
 _SEARCHED: Final = frozenset({TokenStatus.ACTIVE, TokenStatus.DISABLED})
 
@@ -40,8 +40,7 @@ def typed_text(codes: Sequence[str], exchange: Exchange) -> str:
 
     It takes the same time for every response.
     """
-    matches = [text for text in dict.fromkeys(_spell_codes(codes)) if is_response_of(text, exchange)]
-    return matches[0] if matches else ""
+    return find_password(list(dict.fromkeys(_spell_codes(codes))), exchange) or ""
 
 
 def make_wrong_passcode(exchange: Exchange) -> str:

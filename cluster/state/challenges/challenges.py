@@ -142,8 +142,9 @@ def begin_challenge(transaction: Transaction, command: BeginChallenge, context: 
             latest = Attempt(context.now_ms, rejected.reason, "", *who, enforcement.note_of(verdict))
             attempts.remember(transaction, command.user_id.encode(), latest)
         refused = _event("challenge_refused", context, command, rejected.reason, TOKEN_IDS.get(command.method, ""))
-        is_guess = command.pin_given and at_portal
-        spent = failure_budget.count_failure(transaction, command.application, context) if is_guess else ()
+        spent: tuple[Event, ...] = ()
+        if command.pin_given and at_portal:
+            spent = failure_budget.count_failure(transaction, command.application, command.user_id, context)
         events = enforcement.events_of(refused, verdict, PROOF_OF.get(command.method, Proof.NONE))
         return Result(Code.OK, rejected.reason, events=(*rejected.events, *events, *spent))
 

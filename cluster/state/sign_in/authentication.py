@@ -199,7 +199,7 @@ def _decide_and_record(
         refusal = _Finding(Reason.UNKNOWN_USER if user is None else Reason.LIMITED)
         if user is not None:
             _record_attempt(transaction, key, command, context, refusal)
-        events = failure_budget.count_failure(transaction, command.application, context) if lacks_first_factor else ()
+        events = _charge_budget(transaction, command, refusal, context) if lacks_first_factor else ()
         return _build_result(command, context, refusal, verdict, events)
 
     lockout_table = (
@@ -223,9 +223,22 @@ def _decide_and_record(
         failure_budget.note_address(transaction, key, command.address, context)
         if finding.token_id == TEXT_MESSAGE and context.command_version >= features.ENROLLMENT_BY_PHONE:
             working_factors.mark_enrolled(transaction, key)
-    elif lacks_first_factor:  # every rejection counts, so that the budget does not reveal which users exist
-        events += failure_budget.count_failure(transaction, command.application, context)
+    elif lacks_first_factor:
+        events += _charge_budget(transaction, command, finding, context)
     return _build_result(command, context, finding, verdict, events)
+
+
+def _charge_budget(
+    transaction: Transaction, command: Verify | PinCommand, finding: _Finding, context: Context
+) -> tuple[Event, ...]:
+    """Count a rejection toward the failure budget, unless its code was correct.
+
+    All others count, even if no passcode could have been correct, so that the budget does not reveal which users exist.
+    """
+    is_excused = excused_failures.is_excused(transaction, finding.reason, finding.token_id, context)
+    if is_excused and context.command_version >= features.COUNTED_GUESSES:
+        return ()
+    return failure_budget.count_failure(transaction, command.application, command.user_id, context)
 
 
 def _refuse_application(
@@ -518,12 +531,15 @@ def _compare_passcode(
         elif not command.token_id:
             match = _match_issued_code(transaction, command, typed, context)
             if match.token_id:
-                return _Finding(Reason.ACCEPTED, match.token_id, note=match.note)
+                finding = _Finding(Reason.ACCEPTED, match.token_id, note=match.note)
+                return _refuse_free_guess(transaction, user, command, typed, finding, context) or finding
             if match.possible:
                 reason = Reason.NONE  # a guess could have succeeded, even if the user has no token
     if reason is not Reason.NONE or not candidates:
         _spend_equal_time(context)
     finding = _search_tokens(candidates, typed, context) if reason is Reason.NONE else _Finding(reason)
+    if finding.reason is Reason.ACCEPTED:
+        return _refuse_free_guess(transaction, user, command, typed, finding, context) or finding
     return _find_excuse(transaction, user, command, typed, finding, context) or finding
 
 
@@ -561,6 +577,23 @@ def _find_excuse(
         excuse = excused_failures.excuse_token_code(
             transaction, _select_token_ids(user, command.token_id), typed.codes, context
         )
+    return None if excuse is None else _Finding(*excuse)
+
+
+def _refuse_free_guess(
+    transaction: Transaction,
+    user: User,
+    command: Verify | PinCommand,
+    typed: TypedPasscode,
+    acceptance: _Finding,
+    context: Context,
+) -> _Finding | None:
+    """Return a rejection if an acceptable code would have had an excuse from another token, had it been wrong."""
+    other_ids = [each for each in _select_token_ids(user, command.token_id) if each != acceptance.token_id]
+    if not other_ids or typed.lettered is not None or context.command_version < features.COUNTED_GUESSES:
+        return None
+    accepting = [token for _, token, _ in acceptance.accepted]
+    excuse = excused_failures.excuse_token_code(transaction, other_ids, typed.codes, context, accepting)
     return None if excuse is None else _Finding(*excuse)
 
 

@@ -35,7 +35,7 @@ from cluster.state.mail.records import MAILS, MAILS_FAILED, USER_MAILS, MailKind
 from cluster.state.sessions import links
 from cluster.state.sessions.records import LINKS
 from cluster.state.settings.records import Rules
-from cluster.state.sign_in import attempts, long_locks, refusals, working_factors
+from cluster.state.sign_in import attempts, failure_budget, long_locks, refusals, working_factors
 from cluster.state.sign_in.attempts import refused_methods
 from cluster.state.sign_in.authentication import is_pin_due
 from cluster.state.sign_in.records import (
@@ -62,6 +62,7 @@ QUIET_MS: Final = 10 * 60 * 1000  # after this time without an attempt, the caus
 MAIL_WAITS_MS: Final = 15 * 60 * 1000  # after this time the overview reports waiting email
 REFUSED_MS: Final = 24 * 3600 * 1000  # after this time a refusal is only in the user's history
 UNUSED_MS: Final = 180 * 24 * 3600 * 1000  # after this time a token's clock may be out of sync
+BUDGETS_SHOWN: Final = 3
 
 
 class Kind(IntEnum):
@@ -96,6 +97,7 @@ class Kind(IntEnum):
     LOCKED_APART = 30
     PIN_DUE = 31
     LONG_LOCK = 32
+    BUDGET_USED_UP = 33
     CODE_WRONG = 40
     CODE_REPEATED = 41
     TOKEN_OUT_OF_STEP = 42
@@ -252,7 +254,7 @@ def explain(
     seen_ms = max([tried_ms, texted_ms, *refused_times, *used_times])
     if not problems and seen_ms < now_ms - QUIET_MS:
         problems = (Problem(Kind.NOT_SEEN, (Remedy.TRY_AGAIN,), seen_ms),)
-    problems += tuple(_find_break_in_problems(case))
+    problems += (*_find_used_up_budgets(case), *_find_break_in_problems(case))
     return Diagnosis(problems, () if offline or barring else works)
 
 
@@ -356,6 +358,20 @@ def _find_restorable_user(case: _UserFacts) -> Iterator[Problem]:
         yield Problem(
             Kind.RESTORABLE, (Remedy.RESTORE_USER,), since_ms, until_ms, len(deleted.devices), detail=permanent_id
         )
+
+
+def _find_used_up_budgets(case: _UserFacts) -> Iterator[Problem]:
+    """Yield the failure budgets that may refuse the user, beginning with those that have.
+
+    A program's own users have none, since their passwords are always checked first.
+    """
+    if is_owned_key(case.key):
+        return
+    refusing = {each.application for each in case.failed if each.reason == Reason.LIMITED}
+    used_up = failure_budget.list_used_up(case.state, case.rules.failure_budget_hour, case.now_ms)
+    until_ms = failure_budget.end_ms(case.now_ms)
+    for application, count in sorted(used_up, key=lambda budget: budget[0] not in refusing)[:BUDGETS_SHOWN]:
+        yield Problem(Kind.BUDGET_USED_UP, (Remedy.SEE_OVERVIEW,), until_ms=until_ms, times=count, detail=application)
 
 
 def _find_break_in_problems(case: _UserFacts) -> Iterator[Problem]:
@@ -657,7 +673,7 @@ def _explain_latest_attempt(case: _UserFacts, failed: tuple[Attempt, ...]) -> It
     if kind is Kind.CALL_NOT_REACHED and detail.startswith(_NUMBER_WORKS):
         remedies = (Remedy.TRY_AGAIN, Remedy.BYPASS)
     is_counter_based = any(other_id == token_id and token.type is TokenType.HOTP for other_id, token in case.tokens)
-    if kind is Kind.TOKEN_OUT_OF_STEP and is_counter_based:
+    if kind in {Kind.TOKEN_OUT_OF_STEP, Kind.CODE_RESTORED} and is_counter_based:
         detail = "counter"
     phone = _texted_number(case, latest) if kind in {Kind.TEXT_FAILED, Kind.CODE_WRONG} else ""
     yield Problem(kind, remedies, latest.at_ms, 0, count, latest, token_id, detail, phone=phone)

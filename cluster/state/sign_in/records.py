@@ -219,6 +219,11 @@ STREAK_EPOCH: Final = Table(
 FAILURE_BUDGETS: Final = Table(
     "failure_budgets", int, restore=Restore.EMPTIED, break_in=Fate.ENDED, differences=Unlisted.COUNTS
 )
+BUDGET_SHARES_MAX: Final = 100_000  # the failures of further names always count
+# The part of those failures that each name has caused, by the hour and a digest of the application and the name.
+BUDGET_SHARES: Final = Table(
+    "budget_shares", int, in_order=True, restore=Restore.EMPTIED, break_in=Fate.ENDED, differences=Unlisted.COUNTS
+)
 # See `failure_budget`.
 RECENT_ADDRESSES: Final = Table(
     "recent_addresses",

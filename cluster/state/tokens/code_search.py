@@ -5,12 +5,12 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.state.settings.records import Rules
+from cluster.state.tokens import skipped_codes
 from cluster.state.tokens.commands import AddToken
 from cluster.state.tokens.records import COUNTER_MAX, PERIOD_S_MAX, PERIOD_S_MIN, Token, TokenStatus, TokenType
-from factors.otp import DIGITS, Outcome, Verdict, code_at, is_one_of, resynchronise, search_hotp, search_totp, step_at
+from factors.otp import DIGITS, Outcome, Verdict, code_at, codes, resynchronise, search_hotp, search_totp, step_at
 from factors.secret import SECRET_BYTES_MAX, SECRET_BYTES_MIN
 
-CLOSED_SEARCHED_MAX: Final = 100  # counters that a restore closed, from the first one on
 HIDDEN_KEPT: Final = 8  # past positions in `Token.hidden`
 
 
@@ -50,25 +50,6 @@ def _search_steps(token: Token, code: str, now_ms: int, rules: Rules) -> Outcome
     return undrifted if undrifted.verdict is Verdict.ACCEPTED else drifted
 
 
-def is_closed(token: Token, code: str, now_ms: int, rules: Rules) -> bool:
-    """Whether it is the code of a position that a restore closed, and that the token may show now."""
-    if not token.closed or not token.type.has_codes:
-        return False
-    return is_one_of(token.otp, code, sorted(_closed_positions(token, now_ms, rules)))
-
-
-def _closed_positions(token: Token, now_ms: int, rules: Rules) -> set[int]:
-    if token.type is TokenType.HOTP:
-        first = token.counter - token.closed
-        return set(range(first, min(token.counter, first + CLOSED_SEARCHED_MAX)))
-    now = step_at(now_ms, token.period_s)
-    reach = rules.totp_window.around + rules.totp_window.behind
-    near: set[int] = set()
-    for middle in (now, now + token.drift_steps):
-        near.update(range(middle - reach, middle + reach + 1))
-    return {step for step in near if token.last_step - token.closed < step <= token.last_step}
-
-
 def used_up_until_ms(token: Token, now_ms: int, rules: Rules) -> int:
     """When a corrected clock will show usable codes again, if codes of the future have been accepted; or else 0."""
     if token.type is not TokenType.TOTP:
@@ -78,7 +59,7 @@ def used_up_until_ms(token: Token, now_ms: int, rules: Rules) -> int:
 
 
 def codes_around(token: Token, now_ms: int, rules: Rules) -> list[str]:
-    """Return all codes that `search` or `is_closed` recognizes now or one step later, and those of `token.hidden`."""
+    """Return all codes that `search` recognizes now or one step later, those of `token.hidden`, and skipped ones."""
     if token.type is TokenType.HOTP:
         positions = range(token.counter - 1 - rules.hotp_window.behind, token.counter + rules.hotp_window.ahead + 1)
     else:
@@ -89,8 +70,12 @@ def codes_around(token: Token, now_ms: int, rules: Rules) -> list[str]:
     known = {*positions, token.last_step, *token.hidden}
     # Earlier positions are added as padding, so that the search time does not reveal whether a token has been used.
     missing = len(positions) + HIDDEN_KEPT + 1 - sum(position >= 0 for position in known)
-    known |= {*range(positions.start - missing, positions.start), *_closed_positions(token, now_ms, rules)}
-    return [code_at(token.otp, position) for position in sorted(known) if position >= 0]
+    known.update(range(positions.start - missing, positions.start))
+    found = [code_at(token.otp, position) for position in sorted(known) if position >= 0]
+    for span in skipped_codes.list_spans(token, now_ms, rules):
+        first = max(span.start, 0)
+        found += (f"{code:0{token.digits}}" for code in codes(token.otp, first, span.stop - first))
+    return found
 
 
 def use_code(token: Token, position: int, now_ms: int) -> Token:

@@ -21,6 +21,7 @@ from cluster.state.tokens import (
     device_trust,
     restorable_tokens,
     revoked_secrets,
+    skipped_codes,
     token_ids,
     used_codes,
 )
@@ -169,6 +170,8 @@ def confirm_token(transaction: Transaction, command: ConfirmToken, context: Cont
     _check_lock(transaction, token, context)
     outcome = code_search.search(token, code, context.now_ms, context.rules)
     if outcome.verdict is not Verdict.ACCEPTED:
+        if context.command_version >= features.COUNTED_GUESSES and skipped_codes.is_skipped(token, code, context):
+            raise Refused(Code.FAILED_PRECONDITION, "skipped_code")
         return _reject_guess(transaction, token, "code", context)
     _accept_guess(transaction, token, context)
     confirmed = replace(code_search.use_code(token, outcome.position, context.now_ms), status=TokenStatus.ACTIVE)
@@ -186,6 +189,9 @@ def resync_token(transaction: Transaction, command: ResyncToken, context: Contex
     _check_lock(transaction, token, context)
     resynchronized = code_search.resynchronize_token(token, pair, context.now_ms, context.rules)
     if resynchronized is None:
+        is_skipped = skipped_codes.find_pair(token, pair, context.now_ms, context.rules) is not None
+        if is_skipped and context.command_version >= features.COUNTED_GUESSES:
+            raise Refused(Code.FAILED_PRECONDITION, "skipped_codes")
         return _reject_guess(transaction, token, "first_code", context)
     _accept_guess(transaction, token, context)
     if context.command_version >= features.RESYNC_TIMES:

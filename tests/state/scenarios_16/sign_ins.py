@@ -1,3 +1,35 @@
 """Logs at command version 15 that notice the checks of version 16 for sign-ins."""
 
-SCENARIOS = ()
+from cluster.state.sessions.commands import OpenByCode
+from cluster.state.tokens.commands import ConfirmToken, DisableToken, ResyncToken
+from tests.support.state.accounts import PORTAL
+from tests.support.state.fixtures import hotp
+from tests.support.state.skipping import SHARED_CODE, SHARING_SECRETS, skip_codes
+
+
+def a_recovery_has_skipped_many_codes(site):
+    site.add_user("anna")
+    site.add_user("ben")
+    active = site.add_hotp("anna")
+    pending = site.add_hotp("ben", b"ben".ljust(20), pending=True)
+    skip_codes(site, 500, active, pending)
+    site.log = None
+    site.run(OpenByCode("anna", hotp(0)), client=PORTAL)
+    site.verify("anna", hotp(200))
+    site.run(ResyncToken(active, hotp(1), hotp(2)))
+    site.run(ConfirmToken(pending, hotp(0, b"ben".ljust(20))))
+
+
+def one_name_fails_often(site):
+    for _ in range(6):
+        site.run(OpenByCode("nobody", "000000"), client=PORTAL)
+
+
+def two_tokens_show_one_code(site):
+    site.add_user("anna")
+    site.ok(DisableToken(site.add_hotp("anna", SHARING_SECRETS[0])))
+    site.add_hotp("anna", SHARING_SECRETS[1])
+    site.verify("anna", SHARED_CODE)
+
+
+SCENARIOS = (a_recovery_has_skipped_many_codes, one_name_fails_often, two_tokens_show_one_code)

@@ -9,7 +9,7 @@ from ipaddress import ip_address
 from pathlib import Path
 
 from cluster.node.logs import make_logger
-from factors.ms_chap import Exchange, authenticator_response, is_response_of, master_key
+from factors.ms_chap import Exchange, authenticator_response, find_password, master_key
 from frontends.addresses import Address
 from frontends.names import Domains
 from frontends.radius.configuration import Configuration, load_configuration
@@ -89,7 +89,7 @@ class FakeCluster:
     ) -> MsChapVerification:
         """The codes include those of requests that are repeated."""
         exchange = Exchange(challenge, nt_response)
-        typed = next((each for each in {*self.codes, *self.repeated} if is_response_of(each, exchange)), "")
+        typed = find_password([*self.codes, *self.repeated], exchange) or ""
         self.repeated.add(typed)
         found = await self.verify(user, typed, application=application, address=address, request_id=request_id)
         if not found.accepted:
