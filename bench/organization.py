@@ -22,7 +22,7 @@ from watchword.internal_client import InternalClient
 SYNCHRONIZED_S = 1_800.0
 APPLICATIONS: dict[str, dict[str, Any]] = {
     "bench": {"kind": "radius", "addresses": [callers.VPN_ADDRESS], "secret": "secret:bench", "password": "ldap"},
-    "codes": {"kind": "radius", "addresses": [LOOPBACK], "secret": "secret:codes"},
+    "codes": {"kind": "radius", "addresses": [LOOPBACK], "secret": "secret:codes", "password": "passcode"},
     **browsers.APPLICATIONS,
 }
 # The addresses of VPN gateways, by their `on_unavailable`.

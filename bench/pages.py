@@ -121,7 +121,8 @@ async def add_applications(operator: InternalClient) -> None:
     """Add 50 applications, each with a rule."""
     addresses = {f"gateway-{number}": f"192.0.2.{number}" for number in range(50)}
     gateways = {
-        name: {"kind": "radius", "addresses": [each], "secret": f"secret:{name}"} for name, each in addresses.items()
+        name: {"kind": "radius", "password": "passcode", "addresses": [each], "secret": f"secret:{name}"}
+        for name, each in addresses.items()
     }
     for name in gateways:
         await changes.store_secret(operator, name, changes.new_value(name))

@@ -76,6 +76,8 @@ def application_of(name: str, options: Tables) -> Application | None:
         else {PERMITTED}
     )
     options = {option: value for option, value in options.items() if option not in kept}
+    if kind == "radius" and options.get("password") == "passcode":  # the same as without the option
+        del options["password"]
     if (details := details_of(options)) and wrong_details(kind, details):
         return None
     checks_passwords = options.get("password") == "ldap" or options.get("first_factor") == "directory"

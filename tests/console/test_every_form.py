@@ -16,7 +16,12 @@ pytestmark = pytest.mark.timeout(600)
 NUMBER = "9" * 30
 TEXTS = ("a\tb\x07", "a\u200bb", "-1", NUMBER, "²")
 DATES = ("0026-12-01", "1969-12-01", "9999-12-31", "0001-01-01T00:00", "9999-12-31T23:59")
-GATEWAY = '[applications.gateway]\nkind = "radius"\naddresses = ["192.0.2.10"]\nsecret = "secret:gateway"\n'
+GATEWAY = """[applications.gateway]
+kind = "radius"
+addresses = ["192.0.2.10"]
+secret = "secret:gateway"
+password = "passcode"
+"""
 REFUSED = 'role="alert"'
 
 

@@ -11,7 +11,12 @@ from tools.site import changes
 
 __all__ = ["desk"]  # the fixture
 
-GATEWAY = '[applications.gateway]\nkind = "radius"\naddresses = ["192.0.2.10"]\nsecret = "secret:gateway"\n'
+GATEWAY = """[applications.gateway]
+kind = "radius"
+addresses = ["192.0.2.10"]
+secret = "secret:gateway"
+password = "passcode"
+"""
 UNDONE, CONFLICT = "a save has undone another's", "Somebody else has changed this to"
 
 

@@ -33,7 +33,12 @@ from watchword.v1.people_pb2 import METHOD_APP, METHOD_PHONE_CALL, METHOD_TEXT_M
 from watchword.v1.settings_pb2 import Settings
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]
-GATEWAY = '[applications.gateway]\nkind = "radius"\naddresses = ["192.0.2.10"]\nsecret = "secret:gateway"\n'
+GATEWAY = """[applications.gateway]
+kind = "radius"
+addresses = ["192.0.2.10"]
+secret = "secret:gateway"
+password = "passcode"
+"""
 WAIT_MS = 60_000
 
 

@@ -38,7 +38,7 @@ bind_name = "cn=watchword"
 password = "secret:directory"
 items = [{name = "All"}]
 [applications]
-vpn = {kind = "radius", addresses = ["fd00::/64"], secret = "secret:vpn"}
+vpn = {kind = "radius", addresses = ["fd00::/64"], secret = "secret:vpn", password = "passcode"}
 wiki = {kind = "ldap", addresses = ["fd00::/64"], port = 1636}
 git = {kind = "ldap", addresses = ["fd00::/64"]}
 """

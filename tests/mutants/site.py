@@ -2,22 +2,27 @@
 
 from cluster.services.core import gate
 from cluster.services.core.state_gateway import StateGateway
-from cluster.services.site import agents
+from cluster.services.site import agents, stated_options
 from cluster.services.site import site as site_service
 from cluster.state.clients import certificates, leases
 from cluster.state.core import parts
 from cluster.state.core.names import CertificateIdentity
-from cluster.state.site import contents, machines, revisions
+from cluster.state.site import applications, contents, machines, revisions
 from cluster.state.site.records import MACHINES, NEEDS, Secret
 from tests.mutants.credentials import editing
+from tests.mutants.directory import _of
 from tests.mutants.mutant import Mutant, Scenario, Simulation, Test
 from tests.raft.remedies import nothing, replacing
+from tools.site import changes
 
 KEPT = "no change to the site is lost"
 LIMITED = "the site has limits"
 SECRET = "a secret is used only for its purpose"
 OWN = "a machine gets only what its services need"
 ENDED = "a machine's certificates end at once"
+STATED = "a new RADIUS table says who checks the password"
+_STATED = "site/test_stated_options.py::test_"
+_STORED = "without `password` was stored"
 TURNS = "machines take a change in turns"
 
 
@@ -304,5 +309,37 @@ SITE = (
         editing(revisions._decode_needs, "context.command_version < features.GUARDED_SITE", "False"),
         "version_seven_refuses_an_index_that_older_nodes_cannot_read",
         "replicas would differ",
+    ),
+    *_of(
+        STATED,
+        f"{_STATED}the_command_refuses_a_new_table_also_while_the_version_is_held",
+        ("apply_a_table_without_password", changes.check_new_options, "if must_state and", "if False and", _STORED),
+    ),
+    *_of(
+        STATED,
+        f"{_STATED}a_node_refuses_a_new_table_from_any_command_once_the_upgrade_is_complete",
+        (
+            "store_a_table_without_password",
+            site_service._check_stated_options,
+            "if omission and",
+            "if False and",
+            _STORED,
+        ),
+    ),
+    *_of(
+        STATED,
+        f"{_STATED}a_table_of_the_previous_release_can_be_edited_and_brought_back",
+        (
+            "delete_a_tables_password",
+            stated_options.find_omission,
+            "(before) if stated.option not in options",
+            "(before)",
+            _STORED,
+        ),
+    ),
+    *_of(
+        STATED,
+        f"{_STATED}the_console_states_the_mode_and_can_edit_that_table_again",
+        ("write_a_table_without_password", applications._table, 'application.kind == "radius"', "False", _STORED),
     ),
 )

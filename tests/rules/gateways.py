@@ -11,8 +11,8 @@ from watchword.v1.settings_pb2 import Settings
 
 GATEWAY = bytes([192, 0, 2, 1])
 APPLICATIONS = {
-    "vpn": {"kind": "radius", "disconnect_servers": ["192.0.2.1:3799"]},
-    "wifi": {"kind": "radius", "disconnect_servers": ["192.0.2.2:3799"]},
+    "vpn": {"kind": "radius", "password": "passcode", "disconnect_servers": ["192.0.2.1:3799"]},
+    "wifi": {"kind": "radius", "password": "passcode", "disconnect_servers": ["192.0.2.2:3799"]},
     "intranet": {"kind": "saml", "name": "Intranet"},
 }
 STAYED, KICKED = "a user who has lost access stays connected", "a user was disconnected without cause"

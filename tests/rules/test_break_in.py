@@ -425,7 +425,8 @@ async def test_passkeys_need_a_review_unless_they_are_older_than_the_break_in(ca
 async def test_only_users_who_lose_an_application_get_a_link(case, org):
     for name in ("web", "vpn", "away"):
         await case.with_passkey(name, group=name)
-    site = '[applications.vpn]\nkind = "radius"\npermitted_groups = ["local:vpn"]\n[applications.m365]\nkind = "entra"'
+    site = '[applications.vpn]\nkind = "radius"\npassword = "passcode"\npermitted_groups = ["local:vpn"]\n'
+    site += '[applications.m365]\nkind = "entra"'
     await org.manage(site, radius=["vpn"], entra=["m365"], mail=[], portal=[])
     await org.apply(rule('groups = ["away"]', 'networks = ["192.0.2.0/24"]', 'methods = ["code"]'))
     await case.stolen()

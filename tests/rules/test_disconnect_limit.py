@@ -17,6 +17,7 @@ __all__ = ["directory", "gateways"]  # the fixtures
 USERS = ["anna", "ben", "carl"]
 SITE = """[applications.vpn]
 kind = "radius"
+password = "passcode"
 addresses = ["192.0.2.1"]
 secret = "secret:vpn"
 disconnect_servers = ["192.0.2.1:3799"]

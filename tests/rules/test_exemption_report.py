@@ -201,7 +201,7 @@ async def test_the_options_of_applications_are_reported(org: Organization) -> No
     applications = {
         "vpn": VPN | {"on_unavailable": "accept", "remember_call_s": 300},
         "nas": {"kind": "ldap", "service_accounts": ["a", "b"], "checked_service_accounts": ["c"], "remember_s": 5},
-        "switch": {"kind": "radius"},
+        "switch": {"kind": "radius", "password": "passcode"},
         "pam": {"kind": "plugin"},
         "adfs": {"kind": "plugin", "password_checked": True},
         "own": {"kind": "oidc", "first_factor": "application"},

@@ -34,7 +34,7 @@ from watchword.v1 import errands_pb2 as errands
 
 Capture = pytest.CaptureFixture[str]
 OUTSIDER = "an outsider got in"
-SITE = '[applications.vpn]\nkind = "radius"\naddresses = ["192.0.2.1"]\nsecret = "secret:vpn"\n'
+SITE = '[applications.vpn]\nkind = "radius"\npassword = "passcode"\naddresses = ["192.0.2.1"]\nsecret = "secret:vpn"\n'
 LIMITED = SITE + 'permitted_groups = ["VPN"]\n'
 
 

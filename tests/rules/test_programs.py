@@ -339,7 +339,7 @@ async def test_a_program_may_call_only_the_sign_in_and_what_every_certificate_ma
     ],
 )
 async def test_a_credential_has_one_existing_program_and_no_other_role(org, roles, application, why):
-    await org.manage(f'{SHOP}[applications.vpn]\nkind = "radius"\n', radius=["vpn"])
+    await org.manage(f'{SHOP}[applications.vpn]\nkind = "radius"\npassword = "passcode"\n', radius=["vpn"])
     assert await reason(org.operator.add_client("one", roles, CSR, application=application)) == why
     assert await reason(org.operator.add_api_key("one", roles, lifetime_ms=DAY_MS, application=application)) == why
 
@@ -351,7 +351,7 @@ async def test_programs_are_limited(org):
         await org.manage(many + SHOP)
 
 
-@pytest.mark.parametrize("after", ["#", '[applications.shop]\nkind = "radius"\n'])
+@pytest.mark.parametrize("after", ["#", '[applications.shop]\nkind = "radius"\npassword = "passcode"\n'])
 async def test_credentials_end_with_their_program(org, after):
     await hire(org, "anna")
     shop = await caller_of(org, "single", CHECKED)

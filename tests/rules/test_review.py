@@ -135,7 +135,9 @@ async def test_a_stricter_rule_that_opens_the_vpn_is_noticed(org: Organization, 
     await org.add("karla", group="sales")
     await org.add("lena", group="remote")
     await org.add("new", token=False)
-    await org.manage('[applications.vpn]\nkind = "radius"\napplication = "Office VPN"', radius=["vpn"])
+    await org.manage(
+        '[applications.vpn]\nkind = "radius"\npassword = "passcode"\napplication = "Office VPN"', radius=["vpn"]
+    )
     assert not await org.warnings(PAIR, "overruled"), "these two rules belong together"
     await org.apply(PAIR)
     (file := tmp_path / "rules.toml").write_text(rule('groups = ["sales"]', 'methods = ["code"]') + PAIR)
@@ -236,7 +238,7 @@ async def test_the_options_of_an_application_count(org: Organization) -> None:
     await org.add("anna")
     await org.add("new", token=False)
     applications = {
-        "codes": {"kind": "radius"},
+        "codes": {"kind": "radius", "password": "passcode"},
         "office": {"kind": "radius", "password": "ldap", "exempt_networks": ["10.0.0.0/8"]},
         "rollout": {"kind": "radius", "password": "ldap", "require_token": False},
         "wiki": {"kind": "saml", "methods": ["passkey", "code"]},

@@ -20,9 +20,9 @@ from tools.site import changes, reviews
 from watchword.client import Client
 from watchword.errors import NoAnswerInTime
 
-VPN = '[applications.vpn]\nkind = "radius"\naddresses = ["192.0.2.10"]\nsecret = "secret:vpn"\n'
+VPN = '[applications.vpn]\nkind = "radius"\naddresses = ["192.0.2.10"]\nsecret = "secret:vpn"\npassword = "passcode"\n'
 LIMITED = VPN + 'permitted_groups = ["local:remote"]\n'
-RELAYED = VPN + 'password = "ignored"\n'
+RELAYED = VPN.replace("passcode", "ignored")
 ORGANIZATION = '[organization]\nname = "Example"\n'
 NO_KARLA = rule('applications = ["vpn"]', 'users = ["karla"]', 'action = "deny"')
 # When the last restriction ends, front ends with an unknown application work again too.

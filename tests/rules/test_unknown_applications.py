@@ -18,6 +18,7 @@ ESCAPED = "a front end has escaped the restriction"
 NAMED = rule('applications = ["payroll"]', 'methods = ["passkey"]')
 VPN = """[applications.vpn]
 kind = "radius"
+password = "passcode"
 addresses = ["192.0.2.1"]
 secret = "secret:vpn"
 permitted_groups = ["local:Staff"]

@@ -41,7 +41,7 @@ async def test_an_unknown_address_must_satisfy_every_rule_that_it_could_match(
     org: Organization, capsys: pytest.CaptureFixture[str]
 ) -> None:
     await org.add("anna")
-    await org.manage('[applications.nas]\nkind = "ldap"\n[applications.vpn]\nkind = "radius"')
+    await org.manage('[applications.nas]\nkind = "ldap"\n[applications.vpn]\nkind = "radius"\npassword = "passcode"')
     await org.apply(rule('networks = ["10.0.0.0/8"]', 'action = "skip"', name="Office") + GUESTS)
     assert await org.verify("anna", "nas") == "RULE_METHOD"
     for kind in ("unknown_address", "no_usable_method"):

@@ -38,6 +38,7 @@ secret = "secret:nps"
 {}
 [applications.vpn]
 kind = "radius"
+password = "passcode"
 addresses = ["192.0.2.10"]
 secret = "secret:vpn"
 {}

@@ -111,7 +111,7 @@ async def test_the_review_predicts_real_sign_ins(tmp_path, monkeypatch, upstream
 async def test_the_review_counts_codes_in_a_static_challenge_or_says_that_it_cannot(tmp_path, monkeypatch, mode):
     monkeypatch.setitem(servers.APPLICATIONS, "radius", {"tested": MODES[mode]})
     async with company(tmp_path) as site:
-        table = tomli_w.dumps({"applications": {"tested": {"kind": "radius"} | MODES[mode]}})
+        table = tomli_w.dumps({"applications": {"tested": {"kind": "radius", "password": "passcode"} | MODES[mode]}})
         await site.org.manage(table, radius=["tested"])
         person = await site.hire(CODE)
         attempt = Attempt(site, person, CODE, person.user)

@@ -145,7 +145,7 @@ async def test_the_agents_reports_reach_the_list_of_problems(org, monkeypatch):
     [
         (SHARED + WIKI, 2, True),
         (SHARED + WIKI, 1, False),
-        (SHARED + WIKI.replace("saml", "radius"), 2, False),
+        (SHARED + WIKI.replace('"saml"', '"radius"\npassword = "ignored"'), 2, False),
         (f'{SHARED}proxies = ["192.0.2.20"]\n{WIKI}', 2, False),
         (f'{SHARED}floating_addresses = ["{HERE}"]\n{WIKI}', 2, False),
     ],

@@ -29,6 +29,7 @@ from tools.site.hand_written import read_source
 __all__ = ["start"]
 PROFILE = 'profile = "client.toml"\n'
 RADIUS = manual.blocks()["least"]
+WITH_PASSWORDS = RADIUS.replace('password = "passcode"', 'password = "ldap"')
 SEVERAL = """
 [[ldap]]
 servers = ["ldaps://dc-1.corp.example"]
@@ -58,7 +59,7 @@ APP = WEB.replace("mfa.", "app.").replace('certificate_file = "tls.pem"\nkey = "
 INSTALLATIONS = {
     "least": {"radius": RADIUS},
     "complete": {"radius": manual.blocks()["complete"], "directory": SYNC},
-    "several directories": {"radius": RADIUS + 'password = "ldap"\n' + SEVERAL},
+    "several directories": {"radius": WITH_PASSWORDS + SEVERAL},
     "bind_as": {
         "directory": example("ldap"),
         "web": WEB + example("web-console").replace("[console]\n", NETWORKS) + "[portal]\n",
@@ -95,7 +96,7 @@ def test_the_programs_of_the_manual_get_the_same_options(name: str, tmp_path: Pa
 def test_directory_organization_and_proxy_are_written_once(tmp_path: Path) -> None:
     result = imported(
         tmp_path,
-        radius=f'{RADIUS}password = "ldap"\n[ldap]\n{LDAP}{ACCOUNT}',
+        radius=f"{WITH_PASSWORDS}[ldap]\n{LDAP}{ACCOUNT}",
         web=f"{WEB}{ENTRA}{PROXY}[portal.ldap]\n{LDAP}{ACCOUNT}",
         directory=SYNC,
         mail=MAIL,

@@ -18,7 +18,7 @@ from tools.site.changes import new_value
 
 pytestmark = pytest.mark.timeout(900)
 
-VPN = '[applications.vpn]\nkind = "radius"\naddresses = ["127.0.0.1"]\nsecret = "secret:vpn"\n'
+VPN = '[applications.vpn]\nkind = "radius"\npassword = "passcode"\naddresses = ["127.0.0.1"]\nsecret = "secret:vpn"\n'
 BROKEN = VPN + 'attributes = { No-Such-Attribute = "1" }\n'
 
 

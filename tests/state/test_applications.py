@@ -180,6 +180,8 @@ def test_the_file_has_exactly_the_changes(changes) -> None:
             expected["applications"] |= {name: options_of(name, application)} if application else {}
             if application and application.kind == "radius" and (before is None or "method_in_password" in before):
                 expected["applications"][name]["method_in_password"] = True
+            if application and application.kind == "radius":
+                expected["applications"][name].setdefault("password", "passcode")
             if application and application.kind == "oidc":
                 expected["applications"][name]["token_lifetime_s"] = 3600
     assert parse_site_file(desk.file) == expected

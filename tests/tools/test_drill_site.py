@@ -24,7 +24,7 @@ from tools.drill.site_check import check_site
 
 __all__ = ["node", "place", "watchword"]
 
-SITE = b'[applications.vpn]\nkind = "radius"\naddresses = ["192.0.2.1"]\nsecret = "secret:vpn"\n'
+SITE = b'[applications.vpn]\nkind = "radius"\npassword = "passcode"\naddresses = ["192.0.2.1"]\nsecret = "secret:vpn"\n'
 MAIL = b'[mail]\nsender = "mfa@example.org"\ntemplates = "secret:texts"\n[mail.server]\nhost = "localhost"\n'
 VALUE = b"the-secret-of-the-gateway"
 

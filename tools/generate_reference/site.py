@@ -50,6 +50,8 @@ TABLE_HEAD: Final = "| option | type or range | default | description |\n|---|--
 SHARED_OPTIONS: Final = "## Shared options\nThese options are the same in every table that lists them as shared.\n\n"
 PROMPT_PREFIX: Final = "prompts."
 PROMPT_TYPE: Final = "text, up to 200 characters"  # A prompt of another type stays in its own table.
+# The schema has defaults for these only for the sake of stored tables. See cluster/services/site/stated_options.py.
+STATED_IN_NEW_TABLES: Final = frozenset({"applications.radius.password"})
 MEANINGS: Final[dict[str, dict[str, str]]] = tomllib.loads(
     Path(__file__).with_name("site_options.toml").read_text(encoding="utf-8")
 )
@@ -137,8 +139,9 @@ def _section(title: str, text: str, kind: type[Struct], name: str) -> Section:
     assert isinstance(table, inspect.StructType)
     rows = {}
     prompts = {}
-    for quoted_option, option_type, default in _rows(table, "", {}):
+    for quoted_option, option_type, schema_default in _rows(table, "", {}):
         option = quoted_option.strip("`")
+        default = "required" if f"{name}.{option}" in STATED_IN_NEW_TABLES else schema_default
         if option.startswith(PROMPT_PREFIX) and option_type == PROMPT_TYPE:
             prompt = option.removeprefix(PROMPT_PREFIX)
             prompts[prompt] = f"| `{prompt}` | {default} |\n"

@@ -198,10 +198,9 @@ async def ask_gateway(dialog: Dialog, draft: Draft, _host: Host) -> None:
             "addresses": addresses,
             "secret": draft.secret(GATEWAY, changes.new_value(GATEWAY)),
             "method_in_password": True,
+            "password": "ldap" if "directory" in draft.tables else "passcode",
         }
-        applications = draft.tables.get("applications", {}) | {
-            GATEWAY: table | ({"password": "ldap"} if "directory" in draft.tables else {})
-        }
+        applications = draft.tables.get("applications", {}) | {GATEWAY: table}
         draft.check(applications=applications)
         draft.tables["applications"] = applications
 

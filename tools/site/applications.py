@@ -289,7 +289,7 @@ def _new_options(name: str, kind: str, peers: list[str], tables: dict[str, Any])
     directories = [tables["directory"]] if "directory" in tables else []
     directories += tables.get("directories", {}).values()
     has_passwords = any(each.get("check_passwords", True) for each in directories)
-    return options | ({"password": "ldap"} if kind == "radius" and has_passwords else {})
+    return options | {"password": "ldap" if has_passwords else "passcode"} if kind == "radius" else options
 
 
 def _with_first_factor(options: dict[str, Any], tables: dict[str, Any]) -> dict[str, Any]:

@@ -118,6 +118,7 @@ async def apply_written(
     yes: bool = False,
     affected: Path | None = None,
     kept: KeptWithRevision | None = None,
+    is_revert: bool = False,
 ) -> ExitCode:
     """Do what `site apply` does. `kept`: the secrets and rules to restore with the file."""
     from agent.machine.host import this_host
@@ -136,7 +137,7 @@ async def apply_written(
     settings = changes.settings_to_change(wanted, tables, before)
     names = [field.name for field, _ in settings.ListFields()]
     _check_unchanged(given, present.revision, before, names, differs=bool(lines))
-    await changes.check_new_options(client, given.text)
+    await changes.check_new_options(client, given.text, must_state=not is_revert)
     await changes.check_secrets(client, tables, coming=kept.secrets if kept else ())
     groups = changes.other_permitted_groups(present.file, given.text)
     if kept is None:
@@ -471,5 +472,5 @@ async def revert(
         given = Written(found.file.decode(errors="replace"), {})
         kept = found.returning if found.HasField("returning") else found.kept if found.HasField("kept") else None
         return await apply_written(
-            client, given, session.output, dry_run=dry_run, yes=yes, affected=affected, kept=kept
+            client, given, session.output, dry_run=dry_run, yes=yes, affected=affected, kept=kept, is_revert=True
         )

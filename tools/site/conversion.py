@@ -301,6 +301,7 @@ class _Site:
         if options.pop("bind_names", None):
             self.notes.append(f"{self._file}: bind_names is left out, since the site takes them from its directories")
         for client in options.pop("clients"):
+            client.setdefault("password", "passcode")  # the file's default, which a new table must state
             self._application("radius", client.pop("name"), client)
         self._put("radius", options)
 

@@ -171,7 +171,9 @@ def change_application(transaction: Transaction, command: ChangeApplication, con
             version = _generate(transaction, secret, (use,), context)
     elif secret:
         transaction.delete(SECRETS, secret.encode())
-    table = _table(name, wanted, details) + _method_line(transaction, wanted, former) if command.application else b""
+    table = b""
+    if command.application is not None:
+        table = _table(name, wanted, details, context) + _method_line(transaction, wanted, former)
     if context.command_version >= features.KEPT_OPTIONS:
         table += _kept_lines(transaction, command, before, former)
     table += (
@@ -308,10 +310,14 @@ def store_secret(transaction: Transaction, name: str, value: bytes, uses: tuple[
     return version
 
 
-def _table(name: str, application: Application, details: Details | None) -> bytes:
+def _table(name: str, application: Application, details: Details | None, context: Context) -> bytes:
     header = f'applications."{name}"' if "." in name else f"applications.{name}"
     checked = (EDITABLE_KINDS[application.kind][1], "secret")
-    return writing.table_of(header, options_of(name, application, details), checked)
+    options = options_of(name, application, details)
+    # The commands of release 0.11.0 don't let the console edit a table that states this default.
+    if application.kind == "radius" and context.command_version >= features.SITE_OPTIONS_AFTER_0_11:
+        options.setdefault("password", "passcode")
+    return writing.table_of(header, options, checked)
 
 
 def _method_line(reads: Reads, application: Application, former: bytes | None) -> bytes:

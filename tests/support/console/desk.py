@@ -28,6 +28,7 @@ address = "https://mfa.example.org"
 
 [applications.campus]
 kind = "radius"
+password = "passcode"
 addresses = ["198.51.100.0/24"]
 secret = "secret:campus"
 on_unavailable = "accept"
