@@ -33,11 +33,15 @@ class PlannedChange(_PlannedTuple):
     `old_values`: the values that would be replaced.
     `phone_stays_delayed`: the change repeats a directory's phone number that is not in effect yet.
     `stays_disabled`: an import asks for an enabled user, whom others have disabled or deleted.
+    `withheld_fields`: the fields in which an import leaves out something that others have ended.
+    `pin_ended`: the user's PIN was taken away, so none can be imported.
     """
 
     old_values: people.Person | None = None
     phone_stays_delayed: bool = False
     stays_disabled: bool = False
+    withheld_fields: Sequence[str] = ()
+    pin_ended: bool = False
 
 
 class PeopleCalls(Calls):
@@ -63,7 +67,8 @@ class PeopleCalls(Calls):
         Returns one element for each change, in the same order: None if it was made, or else the error.
         With `approves_disconnects`, an operator's changes are not held to the setting `disconnects_max`.
         With that or `is_import`, new phone numbers are announced only to users who have `notify`. An import
-        enables only users whom an import has disabled, and adds deleted users as disabled, unless `revive` is set.
+        enables only users whom an import has disabled, adds deleted users as disabled, and leaves out the groups and
+        other values that others have taken from a user, unless `revive` is set.
         With `holds_disconnects`, the users whom a connector disables stay connected until `settle_disconnects`.
         """
         request = people.PutPeopleRequest(request_id=self._request_id(request_id), changes=changes, lease=lease)
@@ -201,6 +206,8 @@ def _planned_change_of(result: people.PersonResult, error: WatchwordError | None
         planned.old_values = result.old_values
     planned.phone_stays_delayed = result.phone_stays_delayed
     planned.stays_disabled = result.stays_disabled
+    planned.withheld_fields = tuple(result.withheld_fields)
+    planned.pin_ended = result.pin_ended
     return planned
 
 

@@ -12,21 +12,27 @@ from watchword.verification import text
 TOKENS_MAX = 100  # in one call
 
 
-class StoredToken(NamedTuple):
-    """A token in the cluster. `user_tokens` is the number of tokens that its user has.
-
-    `settings` is set only by `check_tokens`, if the token already exists.
-    """
+class _StoredTuple(NamedTuple):
+    """Programs unpack these three values, so further ones must be attributes of `StoredToken`."""
 
     token_id: str
     user_tokens: int
     settings: administration.Token | None = None
 
 
+class StoredToken(_StoredTuple):
+    """A token in the cluster. `user_tokens` is the number of tokens that its user has.
+
+    The others are set only by `check_tokens`, if the token already exists. `advances`: it would get a later counter or
+    time step, or a drift. `was_disabled_by_import`: an import has once disabled it.
+    """
+
+    advances: bool = False
+    was_disabled_by_import: bool = False
+
+
 class DeletedToken(StoredToken):
     """Only from `check_tokens`: the token would be added, although one with its secret was deleted earlier."""
-
-    __slots__ = ()
 
 
 class TokenCalls(Calls):
@@ -105,7 +111,8 @@ class TokenCalls(Calls):
     ) -> Sequence[StoredToken | WatchwordError]:
         """Add up to TOKENS_MAX tokens, independently of each other. A token that already exists is not an error.
 
-        Returns one element for each token, in the same order.
+        Returns one element for each token, in the same order. Without `revive`, a token fails if one with its secret
+        was deleted or disabled (SECRET_REVOKED), or if it was taken from this user (ENDED_BY_STAFF).
         """
         request = administration.PutTokensRequest(request_id=self._request_id(request_id), tokens=tokens)
         return _parse_token_results(await self._call(lambda stubs: stubs.administration.PutTokens, request))
@@ -177,9 +184,10 @@ class TokenCalls(Calls):
         )
         await self._call(lambda stubs: stubs.administration.EnableToken, request)
 
-    async def disable_token(self, token_id: str, *, request_id: str | None = None) -> None:
+    async def disable_token(self, token_id: str, *, is_import: bool = False, request_id: str | None = None) -> None:
+        """Disable a token. With `is_import`, it stays active if staff have enabled it since an import disabled it."""
         request = administration.DisableTokenRequest(
-            request_id=self._request_id(request_id), token_id=text("token_id", token_id)
+            request_id=self._request_id(request_id), token_id=text("token_id", token_id), is_import=is_import
         )
         await self._call(lambda stubs: stubs.administration.DisableToken, request)
 
@@ -234,5 +242,8 @@ def _parse_token_results(response: administration.PutTokensResponse) -> Sequence
         else:
             kind = DeletedToken if result.was_deleted else StoredToken
             settings = result.stored if result.HasField("stored") else None
-            outcomes.append(kind(result.token_id, result.user_tokens, settings))
+            stored = kind(result.token_id, result.user_tokens, settings)
+            stored.advances = result.advances
+            stored.was_disabled_by_import = result.was_disabled_by_import
+            outcomes.append(stored)
     return outcomes

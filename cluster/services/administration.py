@@ -44,6 +44,7 @@ from cluster.state.tokens import reads as token_reads
 from cluster.state.tokens.commands import (
     AddNumberedToken,
     ConfirmToken,
+    DisableImportedToken,
     DisableToken,
     EnableToken,
     PutToken,
@@ -226,8 +227,11 @@ class AdministrationService(
     async def DisableToken(
         self, request: messages.DisableTokenRequest, context: Context
     ) -> messages.DisableTokenResponse:
+        # Earlier versions can't tell whether staff have enabled the token, so there an import disables it in any case.
+        is_import = request.is_import and self._gateway.state.identity.command_version >= DisableImportedToken.SINCE
+        command_type = DisableImportedToken if is_import else DisableToken
         await self._gateway.propose_or_raise(
-            DisableToken(fields.token_id(request.token_id)), request.request_id, context
+            command_type(fields.token_id(request.token_id)), request.request_id, context
         )
         return messages.DisableTokenResponse()
 

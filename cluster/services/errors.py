@@ -341,10 +341,14 @@ class ErrorKind(Enum):
         "serial",
     )
     SECRET_REVOKED = _precondition(
-        "a token with this secret was reported lost, or deleted for good",
+        "a token with this secret was reported lost, deleted or disabled",
         "use a new secret; if nobody else can have this one, add it with `watchword token add --revive` or"
-        " `watchword token import --revive`",
+        " `watchword token import FILE --revive SERIAL`",
         "secret",
+    )
+    ENDED_BY_STAFF = _precondition(
+        "this token or PIN was taken from the user, and an import doesn't give it back",
+        "assign the token with `watchword token assign`, or let the user choose a new PIN with `watchword user enroll`",
     )
     NEW_PIN = _precondition(
         "the new PIN was used before, or is a part of the user's phone number",

@@ -80,7 +80,7 @@ from cluster.state.staff import console as staff_console
 from cluster.state.tokens import restorable_tokens, token_ids
 from cluster.state.tokens.commands import RestoreToken
 from cluster.state.tokens.records import TOKENS
-from cluster.state.users import deleted_users, former_users
+from cluster.state.users import deleted_users, ended_by_staff, former_users
 
 __all__ = ["DamagedState", "NewerCommand", "NewerState", "Position", "Snapshot", "State", "client_prefix"]
 
@@ -553,6 +553,8 @@ class State:
                 result = revocation.follow(self, transaction, command, result, context)
             if context.command_version >= features.NEW_METHOD_NOTICES:
                 result = new_methods.follow(self, transaction, command, result, context)
+            if context.command_version >= features.ENDED_BY_STAFF:
+                ended_by_staff.follow(transaction, command)
             group_uses.follow(transaction, context)
             if context.command_version >= features.DISCONNECTS:
                 disconnects.follow(self, transaction, command, result, context)

@@ -57,7 +57,7 @@ from cluster.state.sign_in.records import (
 from cluster.state.site.records import MACHINES
 from cluster.state.tokens.records import COUNTER_MAX, DELETED_TOKENS, TOKENS, USED_CODES, Token, TokenStatus, TokenType
 from cluster.state.tokens.used_codes import UNPROVEN_CODES_MAX, UNPROVEN_STEPS_MAX, merge_records
-from cluster.state.users import deleted_users
+from cluster.state.users import deleted_users, ended_by_staff
 from cluster.state.users.records import DELETED_USERS
 from factors.otp import step_at
 
@@ -170,6 +170,10 @@ def reincarnate(
     restored = state.copy(new_position, changed, records)
     if state.identity.command_version < RaiseWithMigration.SINCE:
         restored, converter.closed.migrated = _migrate(restored, options)
+    if state.identity.command_version < features.ENDED_BY_STAFF:
+        draft = restored.begin_draft()
+        ended_by_staff.note_earlier_records(draft)
+        restored.commit_draft(draft)
     return restored, converter.closed
 
 

@@ -1,11 +1,13 @@
 """Divides an import into batches, and retries calls while the cluster is unavailable."""
 
 import asyncio
-from collections.abc import Awaitable, Callable, Iterable, Iterator
+import time
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from typing import Final
 
-from watchword.errors import Unavailable
+from connectors.pace import Pace, Status
+from watchword.errors import FailedPrecondition, InvalidArgument, NotFound, Unavailable, WatchwordError
 
 RETRIES_S: Final = (1.0, 2.0, 4.0, 8.0, 15.0, 15.0, 15.0, 15.0, 15.0)  # a busy cluster may refuse calls for a while
 # The rows in one call that changes the cluster. A sign-in waits while the nodes apply the call, so the p99 latency
@@ -39,3 +41,23 @@ async def with_retries[Answer](
             return await call()
         await sleep(wait_s)
     return await call()
+
+
+async def call_for_each[Item, T](
+    cluster: Status, items: Sequence[Item], call: Callable[[Item], Awaitable[T]]
+) -> AsyncIterator[tuple[Item, T | WatchwordError]]:
+    """Make one call for each item, in batches, and yield its result or the error that concerns only this item."""
+
+    async def attempt(item: Item) -> T | WatchwordError:
+        try:
+            return await call(item)
+        except (NotFound, InvalidArgument, FailedPrecondition) as error:
+            return error
+
+    pace = Pace(cluster)
+    for first in range(0, len(items), CHANGED_MAX):
+        begun_s = time.monotonic()
+        batch = items[first : first + CHANGED_MAX]
+        for pair in zip(batch, await asyncio.gather(*map(attempt, batch)), strict=True):
+            yield pair
+        await pace.pause(begun_s)

@@ -29,6 +29,7 @@ from connectors.imports.tokens.model import (
     valid,
 )
 from connectors.imports.tokens.reading import read_tokens
+from connectors.imports.tokens.revoked_rows import DISABLED
 from frontends.console.pages import Console, Staff, requires_session, with_passkey
 from frontends.console.token_stock import TOKENS
 from frontends.console.user_import import ENCODINGS, FILE_BYTES_MAX, SHOWN, encoding_in, field_of, with_answers
@@ -43,6 +44,7 @@ EFFECTS: Final = {
     ASSIGNED: said("assigned"),
     ADVANCED: said("counter advanced"),
     CLASSIFIED: said("kind recorded"),
+    DISABLED: said("disabled"),
     THERE: said("unchanged"),
 }
 # The label and the choices for each field of TokenDefaults.

@@ -2,11 +2,14 @@
 
 from msgspec.structs import replace
 
+from cluster.node.restore.revocations import repeating
 from cluster.state import restored_state
 from cluster.state.app import store_app
 from cluster.state.break_in import reviews
 from cluster.state.sessions import own_devices
+from cluster.state.sign_in import pins
 from cluster.state.tokens import (
+    ended_secrets,
     lifecycle,
     lost_phones,
     restorable_tokens,
@@ -16,13 +19,16 @@ from cluster.state.tokens import (
     token_ids,
     used_codes,
 )
-from cluster.state.users import deleted_users, former_users, revoked_users
+from cluster.state.users import deleted_users, details, ended_by_staff, ended_values, former_users, revoked_users
 from cluster.state.users import restoring as user_restoring
+from connectors.imports import plan, revival
 from connectors.imports.drop_folder import folder, import_file
+from connectors.imports.tokens import checks, ignored_cells, import_run, revoked_rows
 from factors.otp import STEP_NONE
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
 from tests.raft.remedies import replacing
+from tools.users import import_dialog
 
 PROMISE = "no token is restored that was lost, removed by its owner or known from a break-in"
 FINAL_REMOVAL = "a_final_removal_keeps_nothing"
@@ -34,6 +40,11 @@ REVIVED = "a revoked secret has returned"
 ENABLED = "an import has enabled the user"
 REVOKED_SECRET = "a_revoked_secret_returns_only_when_it_is_revived"
 TWIN = "deleting_a_twin_does_not_make_a_lost_secret_restorable"
+SECRET_RETURNED = "an import has brought back a secret"
+REASSIGNED = "an import has repeated an ended assignment"
+REJOINED = "an import has repeated an ended membership"
+OVERRULED = "an import has overruled staff"
+COMMANDS = "sign_in/test_repeated_imports"
 BOTH_RECORDS = "a_state_with_both_records_opens_and_the_present_passkey_is_not_overwritten"
 
 
@@ -43,6 +54,10 @@ def _row(name, patch, test, complaint):
 
 def _revoked(name, patch, test, complaint, file="state/test_revoked"):
     return Mutant(name, "what was revoked stays revoked", patch, Test(f"tests/{file}.py::test_{test}"), complaint)
+
+
+def _ended(name, patch, test, complaint, file="state/test_ended_by_staff"):
+    return Mutant(name, "an import never overrides staff", patch, Test(f"tests/{file}.py::test_{test}"), complaint)
 
 
 def _unique(name, patch, test, complaint):
@@ -198,7 +213,7 @@ MUTANTS = (
     ),
     _revoked(
         "import_a_revoked_secret",
-        editing(serial_numbers.put_token, "_revives(command, context)", "True"),
+        editing(serial_numbers._revives, "return revives", "return True"),
         f"{REVOKED_SECRET}[final-new]",
         f"import: {REVIVED}",
     ),
@@ -288,5 +303,157 @@ MUTANTS = (
         "the_import_folder_keeps_any_other_token_file_private",
         "others can read the secrets",
         "sign_in/test_repeated_imports",
+    ),
+    _ended(
+        "import_a_restorable_secret",
+        editing(ended_secrets.check_new_token, " or _was_deleted(reads, token)", ""),
+        "an_ended_secret_returns_only_when_it_is_revived[deleted-False]",
+        SECRET_RETURNED,
+    ),
+    _ended(
+        "import_the_twin_of_a_disabled_token",
+        editing(ended_secrets.follow_token, "after.status is TokenStatus.DISABLED", "False"),
+        "an_ended_secret_returns_only_when_it_is_revived[disabled-False]",
+        SECRET_RETURNED,
+    ),
+    _ended(
+        "import_a_deleted_pending_token",
+        editing(ended_secrets.follow_token, "not _was_deleted(transaction, token)", "False"),
+        "a_deleted_pending_token_stays_deleted",
+        SECRET_RETURNED,
+    ),
+    _ended(
+        "repeat_an_ended_assignment",
+        _without(ended_secrets, "check_assignment"),
+        "an_ended_assignment_returns_only_when_it_is_revived[_reassign]",
+        REASSIGNED,
+    ),
+    _ended(
+        "know_a_former_holder_only_by_id",
+        editing(ended_secrets._identify_holder, "for name in names]", "for name in names[:1]]"),
+        "an_ended_assignment_returns_only_when_it_is_revived[_delete_and_add]",
+        REASSIGNED,
+    ),
+    _ended(
+        "forget_the_assignments_from_before_the_upgrade",
+        _without(ended_secrets, "note_earlier_tokens"),
+        "a_token_that_was_unassigned_before_the_upgrade_goes_to_nobody[False]",
+        REASSIGNED,
+    ),
+    _ended(
+        "forget_the_assignments_in_an_earlier_backup",
+        editing(restored_state.reincarnate, "restored.commit_draft(draft)", "pass"),
+        "a_token_that_was_unassigned_before_the_upgrade_goes_to_nobody[True]",
+        REASSIGNED,
+    ),
+    _ended(
+        "repeat_an_ended_membership",
+        _without(ended_values, "follow_user"),
+        "an_ended_membership_returns_only_when_it_is_revived[ending0-ImportUser]",
+        REJOINED,
+    ),
+    _ended(
+        "forget_ended_memberships_with_their_user",
+        editing(former_users._keep_restrictions, "ended_values=ended.ended", "ended_values=()"),
+        "ended_memberships_outlast_the_users_deletion[staff]",
+        REJOINED,
+    ),
+    _ended(
+        "lift_a_denial_by_leaving_out_its_group",
+        editing(details._add_user, "if withheld_groups:", "if False:"),
+        "ended_memberships_outlast_the_users_deletion[import]",
+        "a rule that denies no longer reaches the user",
+    ),
+    _ended(
+        "forget_ended_memberships_in_a_rename",
+        replacing(ended_by_staff, "_key_before", lambda _transaction, _command, key: key),
+        "a_rename_keeps_what_was_ended_and_its_old_name_admits_nobody",
+        REJOINED,
+    ),
+    _ended(
+        "import_a_former_name_as_enabled",
+        editing(revoked_users.must_add_disabled, "resolver.find_renamed_users(reads, command.user_id)", "False"),
+        "a_rename_keeps_what_was_ended_and_its_old_name_admits_nobody",
+        "the former name is a second user",
+    ),
+    _ended(
+        "set_a_field_back_in_an_import",
+        editing(ended_values.select_values, "del selected[name]", "pass"),
+        "an_import_sets_no_field_back[pin_mode-0-1]",
+        OVERRULED,
+    ),
+    _ended(
+        "import_a_removed_pin",
+        editing(pins.import_pin, "ended_values.is_pin_ended(transaction, command.user_id)", "False"),
+        "a_way_of_ending_that_no_list_has_is_covered",
+        SECRET_RETURNED,
+    ),
+    _ended(
+        "disable_what_staff_have_enabled_again",
+        _without(ended_secrets, "note_disabled_by_import"),
+        "an_import_disables_a_token_only_until_staff_have_enabled_it",
+        OVERRULED,
+    ),
+    _ended(
+        "forget_what_a_restore_has_ended_again",
+        editing(repeating._commit, "ended_by_staff.follow(transaction, Barrier())", "pass"),
+        "what_a_restore_revokes_again_stays_ended",
+        REASSIGNED,
+    ),
+    _ended(
+        "only_warn_of_a_token_that_the_file_revokes",
+        editing(revoked_rows.RevokedRows.add, "self._to_disable.append((line, stored.token_id))", "pass"),
+        "a_token_that_the_file_revokes_is_disabled_until_staff_enable_it[_privacyidea]",
+        "a token that the file revokes still works",
+        COMMANDS,
+    ),
+    _ended(
+        "revive_the_whole_file",
+        editing(revival.Revival.covers, "return bool(found)", "return True"),
+        "revive_takes_serial_numbers_users_and_files",
+        "a row was revived that nobody has named",
+        COMMANDS,
+    ),
+    _ended(
+        "revive_nothing_after_a_typo",
+        _without(revival.Revival, "check_all_found"),
+        "revive_needs_names_and_covers_only_their_rows",
+        "a typo went unnoticed",
+        COMMANDS,
+    ),
+    _ended(
+        "accept_revive_without_names",
+        editing(import_dialog.ImportDialog.__init__, 'options["revive"] is True', "False"),
+        "revive_needs_names_and_covers_only_their_rows",
+        "the import has another exit code",
+        COMMANDS,
+    ),
+    _ended(
+        "succeed_in_importing_nothing",
+        editing(plan.Outcome.has_skipped_all.fget, "bool(self.skipped)", "False"),
+        "an_import_that_skips_every_row_fails[options0]",
+        "an import of nothing has succeeded",
+        COMMANDS,
+    ),
+    _ended(
+        "import_a_deleted_token_while_the_version_is_held",
+        editing(import_run.TokenImport._why_ended, "isinstance(result, DeletedToken)", "False"),
+        "while_the_version_is_held_an_import_adds_no_deleted_token_and_disables_a_revoked_one",
+        "a deleted token has returned",
+        COMMANDS,
+    ),
+    _ended(
+        "drop_an_apps_counter",
+        replacing(checks, "_with_last_step", lambda row: row),
+        "an_apps_last_step_and_drift_are_stored[False-counter]",
+        "a used code works again",
+        COMMANDS,
+    ),
+    _ended(
+        "list_a_column_that_is_not_stored",
+        replacing(ignored_cells, "_why_ignored", lambda *_: ""),
+        "a_column_is_listed_exactly_if_it_changes_the_token[drift-hotp]",
+        "the plan doesn't say what is stored",
+        "connectors/imports/test_stored_columns",
     ),
 )

@@ -24,7 +24,15 @@ from cluster.state.settings.commands import SetSettings
 from cluster.state.sign_in.commands import IssueBypass, IssueRecoveryCodes
 from cluster.state.sign_in.records import PINS, RECOVERY_CODES
 from cluster.state.staff.commands import SetUserRole
-from cluster.state.tokens.commands import AssignToken, DeleteToken, DisableToken, PutToken, ReportLost, UnassignToken
+from cluster.state.tokens.commands import (
+    AddNumberedToken,
+    AssignToken,
+    DeleteToken,
+    DisableToken,
+    PutToken,
+    ReportLost,
+    UnassignToken,
+)
 from cluster.state.tokens.records import TokenType
 from cluster.state.users import named_users
 from cluster.state.users.commands import (
@@ -55,7 +63,7 @@ from tests.support.state.site import Site
 CONNECTOR = CLIENTS[Role.CONNECTOR]
 # Besides the user's records that are DISCARDED: what those point to, and the traces of the deletion.
 ENDED = {"sessions", "links", "activations", "challenges", "mails", "notice_mails", "awaited_mails"}
-TRACES = {"deleted_tokens", "used_codes", "deletions"}
+TRACES = {"deleted_tokens", "ended_secrets", "used_codes", "deletions"}
 NEVER_RESTORED = {"own_access", "browsers", "user_challenges", "bypasses", "staff"}
 
 
@@ -76,9 +84,9 @@ class Company(Site, Accounts):
             client=CONNECTOR,
         )
 
-    def hardware(self, name, serial="S1", secret=SECRET):
+    def hardware(self, name, serial="S1", secret=SECRET, kind=PutToken):
         return self.run(
-            PutToken(name, TokenType.HOTP, period_s=0, secret=secret, serial=serial), generated=self.draw(9) + b"h"
+            kind(name, TokenType.HOTP, period_s=0, secret=secret, serial=serial), generated=self.draw(9) + b"h"
         )
 
     def recovery_codes(self, name):
@@ -213,7 +221,7 @@ def test_a_device_that_was_given_out_meanwhile_does_not_return(site, how):
         site.ok(AssignToken("S1", "ben"))
         site.ok(UnassignToken("S1"))
     else:
-        token_id = site.add_hotp("ben") if how == "imported" else site.hardware("").token_id
+        token_id = site.add_hotp("ben") if how == "imported" else site.hardware("", kind=AddNumberedToken).token_id
         site.reason(0, "ben")
         site.ok(DeleteToken(token_id))
     assert site.ok(RestoreUser("anna")).value == "devices"

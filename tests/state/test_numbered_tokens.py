@@ -159,7 +159,7 @@ def test_whoever_had_a_token_is_known(driver: Driver) -> None:
     assert not had_token("anna")
     driver.run(DeleteToken(pending))
     assert not had_token("anna")
-    put(driver, "1", "anna")
+    put(driver, "1", "anna", b"o" * 20)
     assert had_token("anna")
     driver.run(UnassignToken("1"))
     assert had_token("anna")

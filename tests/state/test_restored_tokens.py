@@ -22,7 +22,7 @@ from cluster.state.tokens.commands import (
     DeleteToken,
     DisableToken,
     EraseToken,
-    PutToken,
+    PutClassifiedToken,
     ReportLost,
     RestoreToken,
 )
@@ -68,8 +68,8 @@ class Company(Accounts):
         kept = restorable_tokens.find(self.state, token_id)
         return restoring.obstacle_to(self.state, kept, is_chosen_by_id=False)
 
-    def hardware(self, user_id, serial="S1", secret=b"h" * 20):
-        command = PutToken(user_id, TokenType.HOTP, period_s=0, secret=secret, serial=serial)
+    def hardware(self, user_id, serial="S1", secret=b"h" * 20, revives=False):
+        command = PutClassifiedToken(user_id, TokenType.HOTP, period_s=0, secret=secret, serial=serial, revives=revives)
         return self.ok(command, generated=self.draw(9) + b"h").token_id
 
     def operator_in_console(self):
@@ -231,7 +231,7 @@ LATER_EVENTS = {
     "loss_of_same_account": report_a_loss_after_the_directory_has_added_the_account_again,
     "final": lambda site: site.ok(EraseToken(site.token_id), client=HELPDESK),
     "added_again": lambda site: site.add_hotp("anna"),
-    "imported_again": lambda site: site.hardware("", secret=SECRET),
+    "imported_again": lambda site: site.hardware("", secret=SECRET, revives=True),
     "break_in": lambda site: site.ok(ChangeBreakIn(Step.RECORD)),
     "forgotten": forget_the_user,
     "expired": wait_for_the_retention,

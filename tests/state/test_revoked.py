@@ -7,7 +7,6 @@ from cluster.state.core.commands import VERSION
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Reason
 from cluster.state.invariants import find_violations
-from cluster.state.members.commands import RaiseVersion, ReportMember
 from cluster.state.restored_state import Options, reincarnate
 from cluster.state.sessions.commands import RemoveDevice
 from cluster.state.staff.commands import ApproveDevices
@@ -24,7 +23,7 @@ from cluster.state.tokens.commands import (
     ReportLost,
     ReviveToken,
 )
-from cluster.state.tokens.records import TOKENS, TokenStatus, TokenType
+from cluster.state.tokens.records import TokenStatus, TokenType
 from cluster.state.users.commands import (
     DeleteUser,
     DisableUser,
@@ -39,55 +38,15 @@ from cluster.state.users.commands import (
 )
 from cluster.state.users.deleted_users import DAY_MS
 from cluster.state.users.identities import permanent_id
-from cluster.state.users.records import RESTORABLE_TOKENS, USER_DETAILS, USERS
-from tests.state.grouped import NODE
-from tests.support.state.accounts import CLIENTS, PORTAL, Accounts, person
+from cluster.state.users.records import RESTORABLE_TOKENS, USERS
+from tests.support.state.accounts import CLIENTS, PORTAL, person
 from tests.support.state.fixtures import SECRET, Driver, hotp, reloaded
+from tests.support.state.importing import Company
 from tests.support.state.phones import BACKUP, PHONE
 from tests.support.state.restored import successor
 
 REVIVED = "a revoked secret has returned"
 ENABLED = "an import has enabled the user"
-
-
-class Company(Accounts):
-    """Anna has a token with SECRET, and Ben has none."""
-
-    def __init__(self, version=VERSION):
-        super().__init__(version, deleted_users_days=30, keep_deleted_tokens=1, self_code_alone=1)
-        self.ok(PutUser("anna", values=(("phone", PHONE),)))
-        self.add_user("ben")
-        self.token_id = self.add_hotp("anna")
-
-    def upgrade(self):
-        self.ok(ReportMember(VERSION, "new"), client=NODE)
-        self.ok(RaiseVersion(VERSION), client=NODE)
-
-    def put(self, kind, user_id="ben", secret=SECRET, *, client=CLIENTS[Role.OPERATOR], **fields):
-        command = kind(user_id, TokenType.HOTP, period_s=0, secret=secret, **fields)
-        return self.run(command, generated=self.draw(9) + b"r", client=client)
-
-    def numbered(self, serial, hardware, user_id="anna", **fields):
-        secret = serial.encode().ljust(20)
-        return self.put(PutClassifiedToken, user_id, secret, serial=serial, hardware=hardware, **fields).token_id
-
-    def status_of(self, token_id):
-        token = self.state.read(TOKENS, token_id.encode())
-        return token and token.status
-
-    def import_user(self, enabled="1", kind=ImportUser, user_id="anna"):
-        """Returns whether the user is enabled afterward."""
-        self.ok(kind(user_id, values=(("enabled", enabled),)))
-        return self.state.read(USERS, user_id.encode()).enabled
-
-    def drop_file(self):
-        """Import Anna as the import folder does. Returns whether she is enabled afterward."""
-        epoch = self.network.epochs["directory"]
-        self.ok(ImportUser("anna", 0, (("enabled", "1"),), "directory", epoch), client=CLIENTS[Role.CONNECTOR])
-        return self.state.read(USERS, b"anna").enabled
-
-    def barred(self):
-        return self.state.read(USER_DETAILS, b"anna").barred
 
 
 @pytest.fixture
@@ -135,13 +94,13 @@ def test_a_revoked_secret_returns_only_when_it_is_revived(cause, version):
     assert site.verify("ben", hotp(1)).reason is Reason.ACCEPTED
     assert site.put(PutToken).token_id == revived.token_id, "a repeated import finds it"
     site.ok(DeleteToken(revived.token_id))
-    assert site.put(PutToken).code is Code.OK, "it is an ordinary token again"
+    assert site.put(AddToken).code is Code.OK, "it is an ordinary token again"
 
 
 @pytest.mark.parametrize("deleted", ["token", "user"])
-def test_a_token_that_can_be_restored_can_be_imported(site, deleted):
+def test_a_token_that_can_be_restored_can_be_added_by_staff(site, deleted):
     site.ok(DeleteToken(site.token_id) if deleted == "token" else DeleteUser("anna"))
-    assert site.put(PutToken).code is Code.OK
+    assert site.put(AddToken).code is Code.OK
 
 
 @pytest.mark.parametrize("deleted", ["token", "user"])
@@ -150,7 +109,7 @@ def test_deleting_a_twin_does_not_make_a_lost_secret_restorable(site, deleted):
     site.ok(ReportLost("anna"))
     site.ok(DeleteToken(twin_id) if deleted == "token" else DeleteUser("ben"))
     assert site.state.count(RESTORABLE_TOKENS) == 0, "kept: " + REVIVED
-    assert site.put(PutToken, "anna").field == "secret_revoked", REVIVED
+    assert site.put(AddToken, "anna").field == "secret_revoked", REVIVED
     if deleted == "user":
         site.ok(RestoreUser("ben"))
         assert site.status_of(twin_id) is None, "user restore: " + REVIVED
@@ -215,7 +174,7 @@ def test_a_loss_ends_each_token_by_its_kind(site):
     assert site.numbered("unknown", hardware=True) == token_ids["unknown"]
     assert site.status_of(token_ids["unknown"]) is TokenStatus.DISABLED, "an import enables no token"
     site.ok(DeleteToken(token_ids["unknown"]))
-    assert not site.numbered("unknown", hardware=True), REVIVED
+    assert not site.numbered("unknown", hardware=True, is_import=False), REVIVED
 
 
 def test_a_pending_token_of_unknown_kind_is_deleted_and_an_enabled_one_is_trusted_again(site):
@@ -225,7 +184,7 @@ def test_a_pending_token_of_unknown_kind_is_deleted_and_an_enabled_one_is_truste
     assert site.status_of(pending_id) is None
     site.ok(EnableToken(found_id))
     site.ok(DeleteToken(found_id))
-    assert site.numbered("found", hardware=None)
+    assert site.numbered("found", hardware=None, is_import=False)
 
 
 def test_an_import_records_the_kind_of_a_token_from_before_the_upgrade():

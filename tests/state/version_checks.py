@@ -46,6 +46,8 @@ WITHOUT_EFFECT: Final = {
     ("USED_CODES", "codes_used_later.py"): "the same",
     ("HELD_DISABLING", "disconnects/departures.py"): "earlier versions hold no disconnect of a disabled user",
     ("HELD_DISABLING", "disconnects/triggers.py"): "the same",
+    ("ENDED_BY_STAFF", "restored_state.py"): "a restore is no command of a log",
+    ("ENDED_BY_STAFF", "members/versions.py"): "it finds the rise to its version, which no earlier log has",
 }
 
 

@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection
 
     from connectors.imports.plan import Outcome
+    from connectors.imports.tables.source import SourceFile
     from connectors.imports.users.import_run import UserImport
     from connectors.imports.users.mapping import UserTable
     from tools.users.import_dialog import ImportDialog
@@ -25,6 +26,7 @@ if TYPE_CHECKING:
     from watchword.client import Client
 
 TIMEOUT_S = 30.0
+NAMES_BYTES_MAX = 32 * 1024 * 1024
 
 FileArgument = Annotated[Path, typer.Argument(metavar="FILE", show_default=False)]
 ColumnOption = Annotated[
@@ -95,7 +97,15 @@ YesOption = Annotated[
     bool, typer.Option("--yes", help="Do not ask to confirm the plan. This accepts no proposed column.")
 ]
 ReviveOption = Annotated[
-    bool, typer.Option("--revive", help="Also enable users whom staff or a directory have disabled or deleted.")
+    bool, typer.Option("--revive", help="Bring back what staff have ended, but only in the rows with the given NAMEs.")
+]
+RevivedArgument = Annotated[
+    list[str] | None,
+    typer.Argument(
+        metavar="[NAME…]",
+        help="After --revive: users, serial numbers of tokens, or @FILE for a file with one on each line.",
+        show_default=False,
+    ),
 ]
 PartialOption = Annotated[bool, typer.Option("--partial", help="Import the correct rows even if others are wrong.")]
 
@@ -122,9 +132,27 @@ def named_columns(session: Session, given: list[str], known: Collection[str]) ->
     return found
 
 
+def read_revived_names(given: list[str] | None, *, revive: bool) -> list[str]:
+    """The names after --revive, including those in each @FILE. Raises InvalidArgument."""
+    from connectors.imports.tables.source import SourceFile
+    from watchword.errors import InvalidArgument
+
+    if given and not revive:
+        raise InvalidArgument(f"unexpected argument {given[0]!r}", advice="import one file; names follow --revive")
+    names = []
+    for word in given or ():
+        if word.startswith("@"):
+            with SourceFile(Path(word.removeprefix("@"))) as source:
+                names += [line.strip() for line in source.text(NAMES_BYTES_MAX).splitlines()]
+        else:
+            names.append(word)
+    return [name for name in names if name]
+
+
 async def import_users(
     session: Session,
     file: FileArgument,
+    names: RevivedArgument = None,
     column: ColumnOption = [],  # noqa: B006  # typer's way
     ignore_columns: IgnoreOption = False,
     country: CountryOption = "",
@@ -147,21 +175,22 @@ async def import_users(
     All rows are checked before anything is changed, and each error names its line. In a terminal, the import shows a
     plan and asks you to confirm it. --dry-run shows how each row was read, and the values that it would replace. To
     resume an interrupted import, repeat the command. FILE may be /dev/stdin. docs/import.md describes the file.
-    Without --revive, users whom others have disabled or deleted stay disabled, and a warning names their rows.
 
-    Exit codes: 1 if a row is wrong, or if a proposed column or the plan was not confirmed. Nothing was changed then,
-    unless --partial was given, or the cluster refused the row only during the import.
+    An import enables no user whom others have disabled or deleted, and gives back no group, phone number or other value
+    that they have taken from a user. A warning names each such row. `--revive anna ben` overrides that for these users.
 
-    With --json: {"rows", "wrong", "done", "problems": [{"line", "what"}], "file", "doubts", "plan"}, and after
-    --dry-run "people": [{"line", "user", "change", …}] and "replaced": [{"line", "user", "field", "old", "new"}]
+    Exit codes: 1 if a row is wrong, if --revive has no names, or if a proposed column or the plan was not confirmed.
+    Nothing was changed then, unless --partial was given, or the cluster refused the row only while importing.
+
+    With --json: {"rows", "wrong", "done", "problems": [{"line", "what"}], "file", "doubts", "plan", "withheld":
+    [{"line", "name", "why", "command"}]}, and after --dry-run "people": [{"line", "user", "change", …}] and
+    "replaced": [{"line", "user", "field", "old", "new"}]
     """
     from connectors.imports.tables.table import Layout
     from connectors.imports.users.decisions import Decisions
-    from connectors.imports.users.import_run import UserImport
     from connectors.imports.users.mapping import COLUMNS, UserMapping, read_users
     from tools.users.import_dialog import ImportDialog
-    from tools.users.import_preview import ReplacedValues, UserPreview
-    from tools.users.standard_input import open_source, place_for_progress
+    from tools.users.standard_input import open_source
 
     columns = named_columns(session, column, COLUMNS)
     country = country and known_country(country)
@@ -171,26 +200,39 @@ async def import_users(
     options = {"column": column, "country": country, **asdict(layout), "ignore-columns": ignore_columns}
     options |= {"welcome": welcome, "disable-leavers": disable_leavers, "value": value, "skip-lines": skip_lines}
     options |= {"disable-lines": disable_lines, "encoding": encoding, "partial": partial, "dry-run": dry_run}
-    options |= {"revive": revive, "yes": yes}
+    revived = read_revived_names(names, revive=revive)
+    options |= {"revive": names if revived else revive, "yes": yes}
     with ImportDialog(session, "user", file, options) as dialog, open_source(file, encoding) as source:
         async with session.client(timeout_s=TIMEOUT_S) as client:
             found = await dialog.settle(with_arguments(read_users, source, mapping))
-            preview = UserPreview(dialog, found)
-            replaced = ReplacedValues(dialog, is_dry_run=dry_run)
-            work = UserImport(source, found, dialog.report, dialog.progress, revive=revive, on_old_values=replaced.add)
-            if dry_run:
-                outcome = await work.check(client, show=lambda row, planned: preview.add(row, planned.effect))
-                preview.flush()
-                replaced.print()
-                work.plan.notes += preview.notes
-            else:
-                with place_for_progress(file) as place:
-                    outcome = await _change_users(session, work, client, place, dialog, replaced, partial=partial)
-        previews = {"people": preview.documents, "replaced": replaced.documents}
-        code = dialog.finish(outcome, work.plan, found.table.description, previews)
+            code = await _check_or_import(session, client, dialog, source, found, revived)
     if not country:
         _suggest_country(dialog, found)
     return code
+
+
+async def _check_or_import(
+    session: Session, client: Client, dialog: ImportDialog, source: SourceFile, found: UserTable, revived: list[str]
+) -> ExitCode:
+    from connectors.imports.users.import_run import UserImport
+    from tools.users.import_preview import ReplacedValues, UserPreview
+    from tools.users.standard_input import place_for_progress
+
+    preview = UserPreview(dialog, found)
+    replaced = ReplacedValues(dialog, is_dry_run=dialog.is_dry_run)
+    work = UserImport(source, found, dialog.report, dialog.progress, revive=revived, on_old_values=replaced.add)
+    if dialog.is_dry_run:
+        outcome = await work.check(client, show=lambda row, planned: preview.add(row, planned.effect))
+        preview.flush()
+        replaced.print()
+        work.plan.notes += preview.notes
+    elif dialog.lacks_revived_names:
+        outcome = await work.check(client)
+    else:
+        with place_for_progress(dialog.file) as place:
+            outcome = await _change_users(session, work, client, place, dialog, replaced, partial=dialog.is_partial)
+    previews = {"people": preview.documents, "replaced": replaced.documents}
+    return dialog.finish(outcome, work.plan, found.table.description, previews)
 
 
 def _suggest_country(dialog: ImportDialog, users: UserTable) -> None:

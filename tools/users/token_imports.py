@@ -21,26 +21,26 @@ from tools.users.imports import (
     HeaderOption,
     IgnoreOption,
     PartialOption,
+    RevivedArgument,
+    ReviveOption,
     SeparatorOption,
     SheetOption,
     YesOption,
     named_columns,
+    read_revived_names,
 )
 from tools.users.token_exports import is_sealed, sealed_lines
-from tools.users.tokens import Algorithm, ReviveOption, Type, tokens
+from tools.users.tokens import Algorithm, Type, tokens
 from watchword.plurals import counted
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Awaitable, Callable
 
     from connectors.imports.plan import Outcome
     from connectors.imports.proposals import Answers
     from connectors.imports.tokens.assignments import Assignments
-    from connectors.imports.tokens.import_run import TokenImport
     from connectors.imports.tokens.model import TokenFile, TokenMapping
     from tools.users.import_dialog import ImportDialog
-    from tools.users.import_preview import TokenPreview
-    from watchword.client import Client
 
 
 class Secrets(StrEnum):
@@ -142,6 +142,7 @@ def register(_app: typer.Typer) -> None:
 async def import_tokens(
     session: Session,
     file: FileArgument,
+    names: RevivedArgument = None,
     users_file: UsersOption = None,
     create_users: CreateOption = False,
     type_: TypeOption = None,
@@ -171,20 +172,22 @@ async def import_tokens(
     The file can be a vendor's (PSKC or a table), a list of otpauth:// URIs, an export of privacyIDEA (with --key),
     Keycloak or Watchword (with --kek), or a file or folder of multiOTP or google-authenticator: see docs/tokens.md. All
     tokens are checked before any is added. In a terminal, the import shows a plan and asks you to confirm it. --dry-run
-    shows how each row was read. Delete the file afterwards, since it holds secrets. Revoked tokens are skipped.
+    shows how each row was read. Delete the file afterwards, since it holds secrets.
 
-    Exit codes: 1 if a token is wrong, or if a proposal or the plan was not confirmed. Nothing was changed then, unless
-    --partial was given, or the cluster refused the token only during the import.
+    Rows whose token staff have deleted, disabled or unassigned are skipped and named, unless --revive has their serial
+    numbers or users. Stored tokens that the file marks as revoked or lost are disabled.
 
-    With --json: {"rows", "wrong", "done", "problems": [{"line", "what"}], "file", "doubts", "plan"}, and after
-    --dry-run "tokens": [{"line", "serial", "user", "type", "algorithm", "digits", "period", "counter", "change"}]
+    Exit codes: 1 if a token is wrong, all rows are skipped, --revive has no names, or a proposal or the plan was not
+    confirmed. Nothing was changed then, unless --partial was given, or the cluster refused a token only later.
+
+    With --json: {"rows", "wrong", "done", "problems": [{"line", "what"}], "file", "doubts", "plan", "withheld":
+    [{"line", "name", "why", "command"}]}, and after --dry-run "tokens": [{"line", "serial", "user", "type",
+    "algorithm", "digits", "period", "counter", "change"}]
     """
     from connectors.imports.tables.table import Layout
-    from connectors.imports.tokens.import_run import TokenImport
     from connectors.imports.tokens.mapping import COLUMNS
     from connectors.imports.tokens.model import TokenDefaults, TokenMapping
     from tools.users.import_dialog import ImportDialog
-    from tools.users.import_preview import TokenPreview
 
     layout = Layout(separator, header_line, sheet)
     defaults = TokenDefaults(*(str(value or "") for value in (type_, interval, digits, algorithm, secrets, kind)))
@@ -195,36 +198,55 @@ async def import_tokens(
     options = {**asdict(defaults), **asdict(layout), "users": users_file, "encoding": encoding, "key": key, "kek": kek}
     options |= {"password": password, "dry-run": dry_run, "partial": partial, "yes": yes, "without-domain": domain}
     options |= {"ignore-remarks": ignore_remarks, "ignore-columns": ignore_columns, "column": column}
-    with ImportDialog(session, "token", file, options | {"create-users": create_users, "revive": revive}) as dialog:
-        async with session.client(timeout_s=TIMEOUT_S) as client:
-            read_users = with_arguments(_assignments, file, users_file, encoding, mapping, partial=partial)
-            assigned = await dialog.settle(read_users)
-            read = _reader(session, file, encoding, replace(mapping, users_sheet=assigned.sheet), kek)
-            found = await dialog.settle(read)
-            work = TokenImport(
-                found, assigned, dialog.report, dialog.progress, domain, create_users=create_users, revive=revive
-            )
-            preview = TokenPreview(dialog)
-            outcome = await _check_or_run(work, client, dialog, preview, dry_run=dry_run, partial=partial)
-        code = dialog.finish(outcome, work.plan, found.description, {"tokens": preview.documents})
-    _note_unassigned(session, outcome, preview.unassigned, dry_run=dry_run, partial=partial)
-    return code
+    revived = read_revived_names(names, revive=revive)
+    options |= {"create-users": create_users, "revive": names if revived else revive}
+    with ImportDialog(session, "token", file, options) as dialog:
+        read = with_arguments(_read_files, session, dialog, users_file, encoding, mapping, kek)
+        return await _check_or_import(session, dialog, read, domain, revived, create_users=create_users)
 
 
-async def _check_or_run(
-    work: TokenImport,
-    client: Client,
+async def _read_files(
+    session: Session,
     dialog: ImportDialog,
-    preview: TokenPreview,
+    users_file: Path | None,
+    encoding: str,
+    mapping: TokenMapping,
+    kek: list[Path] | None,
+) -> tuple[TokenFile, Assignments]:
+    read_users = with_arguments(_assignments, dialog.file, users_file, encoding, mapping, partial=dialog.is_partial)
+    assigned = await dialog.settle(read_users)
+    read = _reader(session, dialog.file, encoding, replace(mapping, users_sheet=assigned.sheet), kek)
+    return await dialog.settle(read), assigned
+
+
+async def _check_or_import(
+    session: Session,
+    dialog: ImportDialog,
+    read: Callable[[], Awaitable[tuple[TokenFile, Assignments]]],
+    domain: str,
+    revived: list[str],
     *,
-    dry_run: bool,
-    partial: bool,
-) -> Outcome:
-    if not dry_run:
-        return await work.run(client, partial=partial, confirm=dialog.confirm, show=preview.count)
-    outcome = await work.check(client, preview.add)
-    preview.flush()
-    return outcome
+    create_users: bool,
+) -> ExitCode:
+    from connectors.imports.tokens.import_run import TokenImport
+    from tools.users.import_preview import TokenPreview
+
+    preview = TokenPreview(dialog)
+    async with session.client(timeout_s=TIMEOUT_S) as client:
+        found, assigned = await read()
+        work = TokenImport(
+            found, assigned, dialog.report, dialog.progress, domain, create_users=create_users, revive=revived
+        )
+        if dialog.is_dry_run:
+            outcome = await work.check(client, preview.add)
+            preview.flush()
+        elif dialog.lacks_revived_names:
+            outcome = await work.check(client)
+        else:
+            outcome = await work.run(client, partial=dialog.is_partial, confirm=dialog.confirm, show=preview.count)
+    code = dialog.finish(outcome, work.plan, found.description, {"tokens": preview.documents})
+    _note_unassigned(session, outcome, preview.unassigned, dry_run=dialog.is_dry_run, partial=dialog.is_partial)
+    return code
 
 
 def _note_unassigned(session: Session, outcome: Outcome, count: int, *, dry_run: bool, partial: bool) -> None:

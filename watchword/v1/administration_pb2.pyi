@@ -969,7 +969,7 @@ class AddTokenRequest(_message.Message):
     disables a token of unknown kind. It also sets the kind of an existing token. Ignored before command version 15.
     """
     revive: _builtins.bool
-    """Add the token even if its secret was reported lost or deleted for good. Not for the console."""
+    """Add the token even if its secret is revoked, or assign it although it was taken from this user. Not for the console."""
     label: _builtins.str
     """The account's name in the authenticator app, such as an email address: up to 256 bytes. The default is user_id."""
     receipt: _builtins.str
@@ -1090,6 +1090,8 @@ class TokenResult(_message.Message):
     USER_TOKENS_FIELD_NUMBER: _builtins.int
     STORED_FIELD_NUMBER: _builtins.int
     WAS_DELETED_FIELD_NUMBER: _builtins.int
+    ADVANCES_FIELD_NUMBER: _builtins.int
+    WAS_DISABLED_BY_IMPORT_FIELD_NUMBER: _builtins.int
     token_id: _builtins.str
     """The token's id. In responses to CheckTokens, it is set only if the token already exists."""
     user_tokens: _builtins.int
@@ -1098,6 +1100,10 @@ class TokenResult(_message.Message):
     """In responses to CheckTokens: the token is not in the cluster, and one with its secret was deleted earlier. The
     cluster remembers deletions from command version 7 on.
     """
+    advances: _builtins.bool
+    """In responses to CheckTokens: the stored token would get the request's counter, last time step or drift."""
+    was_disabled_by_import: _builtins.bool
+    """In responses to CheckTokens: an import has once disabled the stored token."""
     @_builtins.property
     def error(self) -> _status_pb2.Status:
         """The error with which this token failed, with code and details. Absent if the token is in the cluster now."""
@@ -1114,10 +1120,12 @@ class TokenResult(_message.Message):
         user_tokens: _builtins.int = ...,
         stored: Global___Token | None = ...,
         was_deleted: _builtins.bool = ...,
+        advances: _builtins.bool = ...,
+        was_disabled_by_import: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["error", b"error", "stored", b"stored"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["error", b"error", "stored", b"stored", "token_id", b"token_id", "user_tokens", b"user_tokens", "was_deleted", b"was_deleted"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["advances", b"advances", "error", b"error", "stored", b"stored", "token_id", b"token_id", "user_tokens", b"user_tokens", "was_deleted", b"was_deleted", "was_disabled_by_import", b"was_disabled_by_import"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 
@@ -1432,17 +1440,23 @@ class DisableTokenRequest(_message.Message):
 
     REQUEST_ID_FIELD_NUMBER: _builtins.int
     TOKEN_ID_FIELD_NUMBER: _builtins.int
+    IS_IMPORT_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     token_id: _builtins.str
+    is_import: _builtins.bool
+    """Only for operators: a file marks the token as revoked. It stays active if staff have enabled it since an import
+    disabled it, and a pending token is deleted. Ignored before command version 16.
+    """
     def __init__(
         self,
         *,
         request_id: _builtins.str = ...,
         token_id: _builtins.str = ...,
+        is_import: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _Never  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["request_id", b"request_id", "token_id", b"token_id"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["is_import", b"is_import", "request_id", b"request_id", "token_id", b"token_id"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     def WhichOneof(self, oneof_group: _Never) -> None: ...
 

@@ -410,7 +410,9 @@ class AdministrationServicer(object):
 
     def PutTokens(self, request, context):
         """Adds up to 100 tokens, independently of each other. A token that already exists is not an error: if it has no user
-        or no serial number, it gets the one in the request.
+        or no serial number, it gets the one in the request. This is an import, so without `revive` a token fails with the
+        reason SECRET_REVOKED if one with its secret was deleted or disabled, and with ENDED_BY_STAFF if it was taken from
+        this user.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

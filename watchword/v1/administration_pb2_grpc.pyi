@@ -80,7 +80,9 @@ class AdministrationStub:
     """Fails exactly if AddToken would fail now, with the same error. Changes nothing."""
     PutTokens: _grpc.UnaryUnaryMultiCallable[_administration_pb2.PutTokensRequest, _administration_pb2.PutTokensResponse]
     """Adds up to 100 tokens, independently of each other. A token that already exists is not an error: if it has no user
-    or no serial number, it gets the one in the request.
+    or no serial number, it gets the one in the request. This is an import, so without `revive` a token fails with the
+    reason SECRET_REVOKED if one with its secret was deleted or disabled, and with ENDED_BY_STAFF if it was taken from
+    this user.
     """
     CheckTokens: _grpc.UnaryUnaryMultiCallable[_administration_pb2.PutTokensRequest, _administration_pb2.PutTokensResponse]
     """Returns the response that PutTokens would give now, checking each token separately. Changes nothing."""
@@ -209,7 +211,9 @@ class AdministrationAsyncStub(AdministrationStub):
     """Fails exactly if AddToken would fail now, with the same error. Changes nothing."""
     PutTokens: _aio.UnaryUnaryMultiCallable[_administration_pb2.PutTokensRequest, _administration_pb2.PutTokensResponse]  # type: ignore[assignment]
     """Adds up to 100 tokens, independently of each other. A token that already exists is not an error: if it has no user
-    or no serial number, it gets the one in the request.
+    or no serial number, it gets the one in the request. This is an import, so without `revive` a token fails with the
+    reason SECRET_REVOKED if one with its secret was deleted or disabled, and with ENDED_BY_STAFF if it was taken from
+    this user.
     """
     CheckTokens: _aio.UnaryUnaryMultiCallable[_administration_pb2.PutTokensRequest, _administration_pb2.PutTokensResponse]  # type: ignore[assignment]
     """Returns the response that PutTokens would give now, checking each token separately. Changes nothing."""
@@ -443,7 +447,9 @@ class AdministrationServicer(metaclass=_abc_1.ABCMeta):
         context: _ServicerContext,
     ) -> _typing.Union[_administration_pb2.PutTokensResponse, _abc.Awaitable[_administration_pb2.PutTokensResponse]]:
         """Adds up to 100 tokens, independently of each other. A token that already exists is not an error: if it has no user
-        or no serial number, it gets the one in the request.
+        or no serial number, it gets the one in the request. This is an import, so without `revive` a token fails with the
+        reason SECRET_REVOKED if one with its secret was deleted or disabled, and with ENDED_BY_STAFF if it was taken from
+        this user.
         """
 
     @_abc_1.abstractmethod

@@ -407,10 +407,11 @@ class PutPeopleRequest(_message.Message):
     is_import: _builtins.bool
     """The changes come from an import, so new phone numbers are announced only to users who have `notify`.
     An import enables a user only if an import was the last to disable that user, and adds a deleted user as disabled.
+    It leaves out each group, phone number, email address or method that anything but an import has taken from the user.
     `approves_disconnects` and `revive` imply this.
     """
     revive: _builtins.bool
-    """Only for operators, without a lease and not in the console: the import may enable any user."""
+    """Only for operators, without a lease and not in the console: the import may enable any user, and leaves nothing out."""
     holds_disconnects: _builtins.bool
     """Only for a directory's connector: the disconnects of the users whom these changes disable are held until
     SettleDisconnects, which makes them wait for an approval if they are too many.
@@ -452,6 +453,8 @@ class PersonResult(_message.Message):
     OLD_VALUES_FIELD_NUMBER: _builtins.int
     PHONE_STAYS_DELAYED_FIELD_NUMBER: _builtins.int
     STAYS_DISABLED_FIELD_NUMBER: _builtins.int
+    WITHHELD_FIELDS_FIELD_NUMBER: _builtins.int
+    PIN_ENDED_FIELD_NUMBER: _builtins.int
     exists: _builtins.bool
     """Only from CheckPeople: whether there is such a user already."""
     unchanged: _builtins.bool
@@ -464,6 +467,8 @@ class PersonResult(_message.Message):
     """
     stays_disabled: _builtins.bool
     """Only from CheckPeople: the import asks for an enabled user, whom others have disabled or deleted."""
+    pin_ended: _builtins.bool
+    """Only from CheckPeople: the user's PIN was taken away, so ImportPin would fail with the reason ENDED_BY_STAFF."""
     @_builtins.property
     def error(self) -> _status_pb2.Status:
         """The error with which this change failed, with code and details. Absent if the change was made."""
@@ -476,6 +481,10 @@ class PersonResult(_message.Message):
     def old_values(self) -> Global___Person:
         """Only from CheckPeople: the present values of changed_fields, apart from empty ones."""
 
+    @_builtins.property
+    def withheld_fields(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
+        """Only from CheckPeople: the fields of Person in which an import would leave out something that others have ended."""
+
     def __init__(
         self,
         *,
@@ -487,10 +496,12 @@ class PersonResult(_message.Message):
         old_values: Global___Person | None = ...,
         phone_stays_delayed: _builtins.bool = ...,
         stays_disabled: _builtins.bool = ...,
+        withheld_fields: _abc.Iterable[_builtins.str] | None = ...,
+        pin_ended: _builtins.bool = ...,
     ) -> None: ...
     _HasFieldArgType: _TypeAlias = _typing.Literal["_exists", b"_exists", "error", b"error", "exists", b"exists", "old_values", b"old_values"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_exists", b"_exists", "changed_fields", b"changed_fields", "disconnects", b"disconnects", "error", b"error", "exists", b"exists", "old_values", b"old_values", "phone_stays_delayed", b"phone_stays_delayed", "stays_disabled", b"stays_disabled", "unchanged", b"unchanged"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_exists", b"_exists", "changed_fields", b"changed_fields", "disconnects", b"disconnects", "error", b"error", "exists", b"exists", "old_values", b"old_values", "phone_stays_delayed", b"phone_stays_delayed", "pin_ended", b"pin_ended", "stays_disabled", b"stays_disabled", "unchanged", b"unchanged", "withheld_fields", b"withheld_fields"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__exists: _TypeAlias = _typing.Literal["exists"]  # noqa: Y015
     _WhichOneofArgType__exists: _TypeAlias = _typing.Literal["_exists", b"_exists"]  # noqa: Y015

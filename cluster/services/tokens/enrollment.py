@@ -64,6 +64,8 @@ def add_token_command(request: administration_pb2.AddTokenRequest, owned_id: str
         if kind is not TokenType.TOTP:
             raise invalid("last_step", "is only for TOTP")
         command = AddUsedToken(**asdict(command), last_step=request.last_step, drift_steps=request.drift_steps)
+    elif request.drift_steps and kind is TokenType.TOTP:
+        command = AddUsedToken(**asdict(command), drift_steps=request.drift_steps)
     return PutToken(**asdict(command), serial=fields.serial_number(request.serial)) if request.serial else command
 
 
@@ -76,7 +78,7 @@ def put_token_command(request: administration_pb2.AddTokenRequest) -> PutToken:
 
 
 def with_kind_and_revival(command: AddToken, request: administration_pb2.AddTokenRequest) -> AddToken:
-    """Return the command that also carries the request's `hardware` and `revive`. Raises CallError (INVALID_ARGUMENT)."""
+    """Return the command that also carries `hardware` and `revive`. Raises CallError (INVALID_ARGUMENT)."""
     if request.hardware and not request.serial:
         raise invalid("hardware", "needs a serial number")
     hardware = request.hardware if request.serial and request.HasField("hardware") else None

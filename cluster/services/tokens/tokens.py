@@ -20,9 +20,10 @@ from cluster.services.tokens.enrollment import put_token_command, with_kind_and_
 from cluster.services.views import token_message
 from cluster.state.core.names import STAFF_USER, client_prefix
 from cluster.state.core.results import Result
-from cluster.state.tokens import deleted_tokens
+from cluster.state.tokens import deleted_tokens, ended_secrets
 from cluster.state.tokens import reads as token_reads
 from cluster.state.tokens.commands import TOKEN_ID_RANDOM_BYTES, AssignToken, ImportToken, PutToken, UnassignToken
+from cluster.state.tokens.records import TOKENS
 from cluster.state.users.records import USERS
 from factors.otp import Otp
 from watchword.v1 import administration_pb2 as messages
@@ -79,9 +80,13 @@ class TokenAdministration(administration_pb2_grpc.AdministrationServicer):
             return messages.TokenResult(error=status_of_element(error))
         stored = self._token_of_result(result)
         token_result = self._token_result(command, result, token_id=result.token_id if stored else "")
+        state = self._gateway.state
         if stored and not token_result.HasField("error"):
             token_result.stored.CopyFrom(stored)
-        state = self._gateway.state
+            token_result.advances = any(event.kind == "token_resynchronised" for event in result.events)
+            record = state.read(TOKENS, result.token_id.encode())
+            assert record is not None, "it is stored"
+            token_result.was_disabled_by_import = ended_secrets.was_disabled_by_import(state, result.token_id, record)
         otp = Otp(command.secret, command.algorithm, command.digits)
         token_result.was_deleted = not stored and deleted_tokens.was_deleted(state, otp, state.identity.command_version)
         return token_result

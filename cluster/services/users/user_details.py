@@ -46,7 +46,7 @@ from cluster.state.sessions import links
 from cluster.state.sessions.records import LINKS
 from cluster.state.settings.records import OathPin
 from cluster.state.sign_in import working_factors
-from cluster.state.users import local_groups, revoked_users
+from cluster.state.users import ended_values, local_groups, revoked_users
 from cluster.state.users import reads as user_reads
 from cluster.state.users.commands import (
     ImportUser,
@@ -60,7 +60,7 @@ from cluster.state.users.commands import (
     ReviveUser,
     SetMembership,
 )
-from cluster.state.users.details import changed_fields
+from cluster.state.users.details import changed_fields, list_withheld_fields
 from cluster.state.users.fields import ALLOWED, FIELDS, GROUP_BYTES_MAX, PHONES
 from cluster.state.users.records import NOBODY, USER_DETAILS, USERS, Method
 from factors import pin as pins
@@ -157,6 +157,9 @@ class PeopleService(people_pb2_grpc.PeopleServicer):
         if transaction is not None and result.code is Code.OK:
             answer.phone_stays_delayed = self._stays_delayed(command, transaction)
             answer.stays_disabled = revoked_users.is_left_disabled(self._gateway.state, transaction, command)
+        if result.code in (Code.OK, Code.STALE):
+            answer.withheld_fields.extend(list_withheld_fields(self._gateway.state, command))
+            answer.pin_ended = ended_values.is_pin_ended(self._gateway.state, command.user_id)
         return answer
 
     def _old_values(self, user_id: str, changed: Collection[str]) -> messages.Person:

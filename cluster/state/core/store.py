@@ -360,6 +360,10 @@ class Transaction:
         """Return the sorted keys of a large table, without this transaction's changes. Use them immediately."""
         return self._store.sorted_keys(table)
 
+    def records_before[R](self, table: Table[R]) -> Iterator[tuple[bytes, R]]:
+        """All keys and records of a table, without this transaction's changes. Their order differs between nodes."""
+        return ((key, table.decode(packed)) for piece in self._store.pieces(table) for key, packed in piece.items())
+
     def count(self, table: Table[Any]) -> int:
         """The number of records, including this transaction's changes."""
         count = self._store.count(table)

@@ -31,6 +31,7 @@ from cluster.state.settings.commands import SetSettings
 from cluster.state.settings.declarations import SETTINGS_SINCE
 from cluster.state.settings.records import SETTINGS
 from cluster.state.site import machines
+from cluster.state.users import ended_by_staff
 from cluster.state.users.commands import PutUser
 from cluster.state.users.fields import version_needed_by
 
@@ -95,6 +96,8 @@ def raise_version(transaction: Transaction, command: RaiseVersion, context: Cont
     is_migration = isinstance(command, RaiseWithMigration)
     if isinstance(command, RaiseWithNewKeys) or (is_migration and identity.command_version < RaiseWithNewKeys.SINCE):
         key_rotation.replace_data_keys(transaction, context)
+    if identity.command_version < features.ENDED_BY_STAFF <= wanted:
+        ended_by_staff.note_earlier_records(transaction)
     events = [context.change_event("cluster_version_raised", str(wanted))]
     if isinstance(command, RaiseWithMigration) and identity.command_version < RaiseWithMigration.SINCE:
         changes = migrations.upgrade_records(

@@ -31,6 +31,7 @@ from cluster.state.sign_in.commands import (
 from cluster.state.sign_in.records import PINS, Pin, PinHash
 from cluster.state.tokens.code_search import is_asked_for_codes
 from cluster.state.tokens.records import TOKENS
+from cluster.state.users import ended_values
 from cluster.state.users.own_access import end_link
 from cluster.state.users.records import USERS
 from factors.passcode import LETTERED
@@ -97,6 +98,8 @@ def import_pin(transaction: Transaction, command: ImportPin, context: Context) -
         raise Refused(Code.NOT_FOUND, "user_id")
     if transaction.read_packed(PINS, key) is not None:
         return Result(Code.OK)
+    if ended_values.is_pin_ended(transaction, command.user_id):
+        raise Refused(Code.FAILED_PRECONDITION, "ended_by_staff")
     transaction.write(PINS, key, Pin(hashed, context.now_ms, imported=True))
     return context.user_result("pin_set", command.user_id)
 

@@ -81,6 +81,14 @@ class DisableToken(Command, frozen=True):
     token_id: str
 
 
+class DisableImportedToken(DisableToken, frozen=True):
+    """Disables a token that a file marks as revoked, unless staff have enabled it since an import did so."""
+
+    KIND = 134
+    SINCE = 16
+    ACCESS = allow(Role.OPERATOR, console=True, passkey=Passkey.NEVER, key=True, effect=Effect.FACTORS, owned=True)
+
+
 class DeleteToken(Command, frozen=True):
     """Deletes a token. With the setting `keep_deleted_tokens`, it can be restored: see `restorable_tokens`."""
 

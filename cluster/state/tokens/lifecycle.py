@@ -19,6 +19,7 @@ from cluster.state.tokens import (
     code_search,
     deleted_tokens,
     device_trust,
+    ended_secrets,
     restorable_tokens,
     revoked_secrets,
     skipped_codes,
@@ -31,6 +32,7 @@ from cluster.state.tokens.commands import (
     AddUsedToken,
     ConfirmToken,
     DeleteToken,
+    DisableImportedToken,
     DisableToken,
     EnableToken,
     EraseToken,
@@ -240,6 +242,21 @@ def enable_token(transaction: Transaction, command: EnableToken, context: Contex
 def disable_token(transaction: Transaction, command: DisableToken, context: Context) -> Result:
     token = _set_status(transaction, command.token_id, TokenStatus.DISABLED)
     return context.user_result("token_disabled", token.user_id, command.token_id)
+
+
+@handles(DisableImportedToken)
+def disable_imported_token(transaction: Transaction, command: DisableImportedToken, context: Context) -> Result:
+    token = existing_token(transaction, command.token_id)
+    if token.status is TokenStatus.DISABLED or ended_secrets.was_disabled_by_import(
+        transaction, command.token_id, token
+    ):
+        return Result(Code.OK)
+    if not token.type.has_codes:
+        raise Refused(Code.FAILED_PRECONDITION, "token_status")
+    if token.status is TokenStatus.PENDING:  # enabling it would skip its confirmation
+        return delete_token(transaction, DeleteToken(command.token_id), context)
+    ended_secrets.note_disabled_by_import(transaction, command.token_id, token)
+    return disable_token(transaction, command, context)
 
 
 @handles(DeleteToken)

@@ -110,6 +110,14 @@ class UsedCodes(Record, frozen=True):
     accepted_ms: int = 0  # when the latest of these codes was accepted, since command version 14
 
 
+class EndedSecret(Record, frozen=True):
+    """See `ended_secrets`."""
+
+    is_stopped: bool = False  # its token is disabled, or was deleted without a record in DELETED_TOKENS
+    former_holders: tuple[bytes, ...] = ()  # digests
+    disabled_by_import: tuple[str, ...] = ()  # token ids
+
+
 # By token id.
 TOKENS: Final = Table(
     "tokens",
@@ -136,6 +144,10 @@ DELETED_TOKENS: Final[Table[bool | int]] = Table(
 # By the same hash: see `revoked_secrets`.
 REVOKED_SECRETS: Final = Table(
     "revoked_secrets", bool, restore=Restore.KEPT, break_in=Fate.HARMLESS, differences=Unlisted.DERIVED
+)
+# By the same hash.
+ENDED_SECRETS: Final = Table(
+    "ended_secrets", EndedSecret, restore=Restore.KEPT, break_in=Fate.HARMLESS, differences=Unlisted.DERIVED
 )
 # By a hash of the secret and the period.
 USED_CODES: Final = Table(

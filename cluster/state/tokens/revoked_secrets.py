@@ -2,6 +2,7 @@
 
 The rule: the secret of a deleted token is revoked, unless that token can still be restored. So a deletion becomes final
 when its kept token expires, is erased by a reported loss or `user forget`, or is dropped by a restore of the cluster.
+An import adds no deleted secret at all: see `ended_secrets`.
 
 Two tokens can share a secret, and deleting the second must not make the first one's loss restorable. So a loss or a
 final deletion also leaves a mark, which outranks every kept token.

@@ -15,7 +15,7 @@ from cluster.state.core.names import SERIAL_NUMBER, serial_key
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Event, Refused, Result
 from cluster.state.core.store import Transaction
-from cluster.state.tokens import restorable_tokens, revoked_secrets, used_codes
+from cluster.state.tokens import ended_secrets, restorable_tokens, revoked_secrets, used_codes
 from cluster.state.tokens.commands import (
     AddNumberedToken,
     AssignToken,
@@ -42,14 +42,16 @@ def put_token(transaction: Transaction, command: PutToken, context: Context) -> 
         raise Refused(Code.INVALID_ARGUMENT, "serial")
     stored = _find_stored_token(transaction, command)
     token_id, token = stored or new_token(transaction, command, context)
+    if context.command_version >= features.ENDED_BY_STAFF and is_from_import(command):
+        _check_not_ended(transaction, command, token, context, is_new=stored is None)
     if stored is None:
         revoked_secrets.check(transaction, token, context, revives=_revives(command, context))
         if command.secret:
             revoked_secrets.check_owned(transaction, command.user_id, revives=_revives(command, context))
         restorable_tokens.erase_secret(transaction, token)
     updates: list[Event] = []
-    if stored and _is_ahead(command, token) and context.command_version >= features.ADVANCED_COUNTERS:
-        token = used_codes.advance_by_import(transaction, token, command.counter, context)
+    if stored and (advanced := _advance(transaction, command, token, context)) != token:
+        token = advanced
         transaction.write(TOKENS, token_id.encode(), token)
         updates.append(context.change_event("token_resynchronised", token.serial, token.user_id, token_id))
     if isinstance(command, PutClassifiedToken) and command.serial and command.hardware not in (None, token.hardware):
@@ -86,6 +88,18 @@ def put_token(transaction: Transaction, command: PutToken, context: Context) -> 
     return Result(Code.OK, value=token_id, events=(event, *updates))
 
 
+def _check_not_ended(
+    transaction: Transaction, command: PutToken, token: Token, context: Context, *, is_new: bool
+) -> None:
+    """Refuse a row that would bring back a secret or an assignment: see `users.ended_by_staff`."""
+    if _revives(command, context):
+        return
+    if is_new:
+        ended_secrets.check_new_token(transaction, token)
+    if command.user_id not in ("", token.user_id):
+        ended_secrets.check_assignment(transaction, token, command.user_id)
+
+
 def _revives(command: PutToken, context: Context) -> bool:
     """Whether the command asks to add a revoked secret. Raises Refused for the console, whose session may be stolen."""
     revives = isinstance(command, PutClassifiedToken) and command.revives
@@ -94,12 +108,25 @@ def _revives(command: PutToken, context: Context) -> bool:
     return revives
 
 
-def _is_ahead(command: PutToken, token: Token) -> bool:
-    """Whether an import has the same counter-based token with a later counter."""
-    if command.type is not TokenType.HOTP or token.type is not TokenType.HOTP or not is_from_import(command):
-        return False
-    has_same_codes = command.algorithm == token.algorithm and command.digits == token.digits
-    return has_same_codes and token.counter < command.counter <= COUNTER_MAX
+def _advance(transaction: Transaction, command: PutToken, token: Token, context: Context) -> Token:
+    """Return a stored token with what an import knows of its later use."""
+    has_same_codes = (command.type, command.algorithm, command.digits) == (token.type, token.algorithm, token.digits)
+    if not (has_same_codes and is_from_import(command)):
+        return token
+    if token.type is TokenType.HOTP:
+        if token.counter < command.counter <= COUNTER_MAX and context.command_version >= features.ADVANCED_COUNTERS:
+            return used_codes.advance_by_import(transaction, token, command.counter, context)
+        return token
+    if command.period_s != token.period_s or context.command_version < features.IMPORTED_DRIFT:
+        return token
+    # Clients send the step 0 for a token that has only a drift.
+    is_later = command.last_step > max(token.last_step, 0)
+    if is_later:
+        token = used_codes.advance_by_import(transaction, token, command.last_step + 1, context)
+    # A drift that was measured here is better than a file's, unless the token was used elsewhere since.
+    if command.drift_steps and (is_later or not (token.last_used_ms or token.resynchronized_ms)):
+        token = replace(token, drift_steps=command.drift_steps)
+    return token
 
 
 def _find_stored_token(transaction: Transaction, command: PutToken) -> tuple[str, Token] | None:

@@ -190,7 +190,7 @@ def bring_back(reads: Reads, token: Token, deleted_ms: int, context: Context) ->
 
 
 def advance_by_import(transaction: Transaction, token: Token, counter: int, context: Context) -> Token:
-    """Return a counter-based token at the higher counter of a newer export, which may be wrong."""
+    """Return a token at the higher counter, or next time step, of a newer export, which may be wrong."""
     if context.command_version < features.CODES_BY_SECRET:
         _update_record(transaction, token, context, imported=counter - 1)
         return replace(token, counter=counter, closed=0)

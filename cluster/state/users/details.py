@@ -15,7 +15,7 @@ from cluster.state.clients.records import check_lease
 from cluster.state.core import event_details, features
 from cluster.state.core.command_registry import handles
 from cluster.state.core.context import Context, Reads
-from cluster.state.core.names import is_user_id
+from cluster.state.core.names import fold_name, is_user_id
 from cluster.state.core.records import COMMAND_VERSION_MAX, Role
 from cluster.state.core.results import Code, Event, Refused, Result
 from cluster.state.core.store import Transaction
@@ -27,6 +27,8 @@ from cluster.state.tokens import account_links
 from cluster.state.users import (
     delayed_phones,
     directory_memberships,
+    ended_values,
+    former_ties,
     former_users,
     identities,
     named_users,
@@ -56,6 +58,7 @@ from cluster.state.users.records import (
     USER_DETAILS,
     USERS,
     WATCHED_ACCOUNTS,
+    FormerTies,
     Method,
     User,
     UserDetails,
@@ -181,6 +184,7 @@ def _add_user(transaction: Transaction, command: PutUser, context: Context, valu
     if context.command_version >= features.STAFF_PROTECTION and context.person is not None:
         protected_users.select_permitted_values(transaction, command, values, NOBODY, context)
     resolver.check_new_name(transaction, command.user_id, context, command.source_id if command.lease else "")
+    values, _, withheld_groups = revoked_users.select_values(transaction, command, values)
     enabled = values.pop(ENABLED, True)
     details = replace(NOBODY, **values, source=command.lease, source_id=command.source_id)
     user = User(enabled=enabled, created_ms=context.now_ms)
@@ -193,6 +197,10 @@ def _add_user(transaction: Transaction, command: PutUser, context: Context, valu
         details = details.with_barred(former_users.list_barred(transaction, key))
     transaction.write(USERS, key, user)
     _write(transaction, key, details)
+    if withheld_groups:  # a group can deny as well as admit, so leaving it out must lift no restriction
+        former_groups = set(map(fold_name, ended_values.list_former_groups(transaction, key)))
+        possible_groups = tuple(group for group in withheld_groups if fold_name(group) in former_groups)
+        former_ties.add(transaction, key, FormerTies(possible_groups))
     events = [context.event("user_added", command.user_id)]
     if command.lease:
         events += former_users.follow_return(transaction, command.user_id, command.source_id, context)
@@ -408,6 +416,12 @@ def changed_fields(source: Reads, command: PutUser) -> list[str]:
     return [name for name, value in values.items() if value != _value(user, before, name)]
 
 
+def list_withheld_fields(source: Reads, command: PutUser) -> tuple[str, ...]:
+    """The fields to which a valid row of an import would bring back something that was ended."""
+    values = _values_of(command, command.user_id.encode(), COMMAND_VERSION_MAX)
+    return revoked_users.select_values(source, command, values).withheld
+
+
 def _details_after_takeover(reads: Reads, user: User, details: UserDetails, command: PutUser) -> UserDetails:
     """A user whom an operator has disabled stays disabled when a connector begins to manage the user.
 
@@ -428,7 +442,8 @@ def _value(user: User, details: UserDetails, name: str) -> object:
 def _effective_values(
     reads: Reads, values: dict[str, Any], command: PutUser, user: User, before: UserDetails
 ) -> dict[str, Any]:
-    """Drop a connector's values for the fields that an operator has overridden, and an import's undue enabling."""
+    """Drop a connector's values for the fields that an operator has overridden, and what an import may not undo."""
+    values = revoked_users.select_values(reads, command, values).values
     if values.get(ENABLED) and revoked_users.must_stay_disabled(reads, command, user, before):
         return {name: value for name, value in values.items() if name != ENABLED}
     if not command.lease or command.follow_source:

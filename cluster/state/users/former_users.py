@@ -22,6 +22,7 @@ from cluster.state.users.fields import ENABLED
 from cluster.state.users.records import (
     BLOCKS,
     DELETED_USERS,
+    ENDED_VALUES,
     FORMER_ACCOUNTS,
     FORMER_USERS,
     NOBODY,
@@ -69,6 +70,8 @@ def _keep_restrictions(transaction: Transaction, user_id: str, context: Context)
             phones_changed_ms=details.phones_changed_ms if now_ms < details.phones_changed_ms + PHONE_DELAY_MS else 0,
             methods=tuple(sorted(details.methods)) if "method" in ties.withheld else (),
         )
+    if (ended := transaction.read(ENDED_VALUES, key)) is not None:
+        former = replace(former, ended_values=ended.ended)
     if former != FormerAccount(user_id, now_ms, had_enrolled=False, block=None, barred=(), was_disabled=False):
         transaction.write(FORMER_ACCOUNTS, _key(user_id, resolver.bound_account(transaction, user_id)), former)
 

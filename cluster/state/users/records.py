@@ -196,6 +196,14 @@ class FormerAccount(Record, frozen=True):
     locked_until_ms: int = 0
     phones_changed_ms: int = 0  # of new numbers that were not in effect yet
     methods: tuple[Method, ...] = ()  # if the field `method` is withheld
+    ended_values: tuple[bytes, ...] = ()  # since command version 16
+
+
+class EndedValues(Record, frozen=True):
+    """What an import must leave alone, as sorted digests: see `ended_values`. The table's key is the user id."""
+
+    ended: tuple[bytes, ...] = ()
+    given: tuple[bytes, ...] = ()  # the present groups that came with the first of these endings, or after it
 
 
 class Hold(IntEnum):
@@ -445,11 +453,11 @@ FORMER_USERS: Final = Table(
 FORMER_ACCOUNTS: Final = Table(
     "former_accounts",
     FormerAccount,
-    later_fields=4,
+    later_fields=5,
     terms=_name_of_former,
     restore=Restore.KEPT,
     break_in=Fate.HARMLESS,
-    differences=Listed("restrictions of the deleted user", ignored=("deleted_ms",)),
+    differences=Listed("restrictions of the deleted user", ignored=("deleted_ms", "ended_values")),
 )
 FORMER_TIES: Final = Table(
     "former_ties",
@@ -459,6 +467,15 @@ FORMER_TIES: Final = Table(
     restore=Restore.KEPT,
     break_in=Fate.HARMLESS,
     differences=Listed("former groups of"),
+)
+ENDED_VALUES: Final = Table(
+    "ended_values",
+    EndedValues,
+    of_user=RESTORED,
+    revoked=KEPT,
+    restore=Restore.KEPT,
+    break_in=Fate.HARMLESS,
+    differences=Unlisted.DERIVED,
 )
 # `records` and `lost` change only by a restore, or together with the devices.
 DELETED_USERS: Final = _DeletedUsersTable(

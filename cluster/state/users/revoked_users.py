@@ -1,17 +1,20 @@
 """Decides whether an import may enable a user. Only an operator who asks to *revive* users can override that.
 
 The rule: an import undoes only what an import has done. So it enables a user only if an import was the last to disable
-the user. No import deletes users, so it adds a deleted user as disabled, for as long as the name is kept.
+the user. No import deletes users, so it adds a deleted user as disabled, for as long as the name is kept. The same
+goes for the former name of a renamed user.
 
 The import folder manages its users under a lease, like a directory. There, the override of `enabled` does the same.
 """
+
+from typing import Any
 
 from msgspec.structs import replace
 
 from cluster.state.core import features
 from cluster.state.core.context import Reads, command_version_of
 from cluster.state.core.store import Transaction
-from cluster.state.users import watched_accounts
+from cluster.state.users import ended_values, resolver, watched_accounts
 from cluster.state.users.commands import ImportUser, PutReviewedUser, PutUser, ReviveReviewedUser, ReviveUser
 from cluster.state.users.fields import ENABLED
 from cluster.state.users.records import DELETED_USERS, FORMER_ACCOUNTS, FORMER_USERS, USERS, User, UserDetails
@@ -26,11 +29,20 @@ def _is_limited(reads: Reads, command: PutUser) -> bool:
     return is_import(reads, command) and not isinstance(command, ReviveUser | ReviveReviewedUser)
 
 
+def select_values(reads: Reads, command: PutUser, values: dict[str, Any]) -> ended_values.Selection:
+    """Which of its values a command may write."""
+    if not _is_limited(reads, command) or command_version_of(reads) < features.ENDED_BY_STAFF:
+        return ended_values.Selection(values)
+    return ended_values.select_values(reads, command.user_id, values)
+
+
 def must_add_disabled(reads: Reads, command: PutUser) -> bool:
     """Whether the command would add a deleted user again, and may not enable that user."""
     if not _is_limited(reads, command):
         return False
     key = command.user_id.encode()
+    if command_version_of(reads) >= features.ENDED_BY_STAFF and resolver.find_renamed_users(reads, command.user_id):
+        return True
     is_named = reads.read_packed(FORMER_USERS, key) is not None
     return is_named or reads.has(DELETED_USERS, key) or reads.has(FORMER_ACCOUNTS, key)
 

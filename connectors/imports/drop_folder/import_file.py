@@ -27,7 +27,6 @@ def reword_for_configuration(text: str) -> str:
     """Rewrite advice about command-line options as advice about the connector's configuration."""
     text = text.replace(" or use --create-users", "")
     text = text.replace("add --kind hardware or --kind app", 'set the option tokens.kind to "hardware" or "app"')
-    text = text.replace("again with --revive", "again with `watchword token import --revive`")
     text = text.replace("--value enabled:=no", '"" = "no" under [values.enabled] in the configuration')
     text = re.sub(r"--value (\w+):WORD=(\w+)", r'WORD = "\2" under [values.\1] in the configuration', text)
     text = re.sub(r"--column (\w+)=HEADING", r'--column \1="HEADING"', text)
@@ -42,7 +41,7 @@ def reword_for_configuration(text: str) -> str:
 
 @dataclass(slots=True)
 class Report:
-    """The text for the person who dropped the file. `good` is true if no row is wrong."""
+    """The text for the person who dropped the file. `good` is true if no row is wrong, and not all were skipped."""
 
     lines: list[str] = field(default_factory=list)
     good: bool = False
@@ -53,7 +52,7 @@ class Report:
         self.lines.append(f"line {problem.line}: {reword_for_configuration(problem.what)}")
 
     def add_outcome(self, outcome: Outcome, plan: Plan) -> None:
-        self.good = outcome.wrong == 0
+        self.good = outcome.wrong == 0 and not outcome.has_skipped_all
         self.has_warnings = bool(plan.warnings)
         self.lines.insert(0, f"rows: {outcome.rows}, in the cluster: {outcome.done}, wrong: {outcome.wrong}")
         self.lines += map(reword_for_configuration, plan.notes + plan.warnings)

@@ -21,6 +21,7 @@ from connectors.imports.tokens.model import (
     TokenDefaults,
     TokenFile,
     TokenMapping,
+    has_step_as_counter,
     settings_of,
     valid,
 )
@@ -52,6 +53,7 @@ def check_file(file: TokenFile, mapping: TokenMapping) -> TokenFile:
     notes = LineList()
     defaults = mapping.defaults
     rows = _without_contradictions([*_without_repetitions(_with_periods(file.found, defaults, notes), notes)])
+    rows = [_with_last_step(row) for row in rows]
     file.found = rows if mapping.ignore_remarks else [*map(_refuse_if_lost, rows)]
     if defaults.kind:
         file.found = [_with_kind(row, defaults.kind) for row in file.found]
@@ -74,6 +76,13 @@ def check_file(file: TokenFile, mapping: TokenMapping) -> TokenFile:
     file.notes += notes.texts()
     file.warnings += _warnings(tokens)
     return file
+
+
+def _with_last_step(row: FoundToken | Problem) -> FoundToken | Problem:
+    """Take a time-based token's counter for its last step. Otherwise the last used code would work again."""
+    if isinstance(row, Problem) or not has_step_as_counter(row):
+        return row
+    return replace(row, counter=0, last_step=max(row.counter, row.last_step or 0))
 
 
 def _with_kind(row: FoundToken | Problem, kind: str) -> FoundToken | Problem:
@@ -209,8 +218,10 @@ def _find_conflicting_lines(
 
 
 def _refuse_if_lost(row: FoundToken | Problem) -> FoundToken | Problem:
-    status = next(filter(None, map(status_in, row.remarks)), None) if isinstance(row, FoundToken) else None
-    return Verdict(status, worded("a remark")).refusal(row.line) if status else row
+    if isinstance(row, Problem):
+        return row
+    status = next(filter(None, map(status_in, row.remarks)), None)
+    return Verdict(status, worded("a remark")).refusal(row.line, row) if status else row
 
 
 def _warnings(tokens: Sequence[FoundToken]) -> list[str]:

@@ -3,7 +3,7 @@
 import secrets
 import time
 from collections import Counter
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import Final, Protocol
@@ -12,16 +12,18 @@ from connectors.imports.batching import CHANGED_MAX, batches, with_retries
 from connectors.imports.errors import Problem
 from connectors.imports.line_lists import WARNING_LINES_MAX, lines_in_words, with_more
 from connectors.imports.plan import SKIPPED, UNCHANGED, Confirm, Outcome, Plan, Progress, Report
+from connectors.imports.revival import Revival, command_to_revive
 from connectors.imports.tokens.assignments import Assigner, Assignments
 from connectors.imports.tokens.checks import limit_errors
-from connectors.imports.tokens.model import ALGORITHMS, TYPES, FoundToken, TokenFile, valid
+from connectors.imports.tokens.model import ALGORITHMS, TYPES, FoundToken, LeftBehind, RevokedRow, TokenFile, valid
 from connectors.imports.tokens.owners import OwnerCalls, Owners
+from connectors.imports.tokens.revoked_rows import DISABLED, DisablingCalls, RevokedRows, list_lookups
 from connectors.messages import by_place, joined, labeled, message_of, worded
 from connectors.pace import Pace
 from watchword.errors import NotFound, WatchwordError
 from watchword.names import normalised_name
 from watchword.token_calls import TOKENS_MAX, DeletedToken, StoredToken
-from watchword.v1.administration_pb2 import TOKEN_STATE_ACTIVE, TOKEN_TYPE_HOTP, AddTokenRequest, Token
+from watchword.v1.administration_pb2 import TOKEN_STATE_DISABLED, TOKEN_TYPE_HOTP, AddTokenRequest, Token
 from watchword.v1.cluster_pb2 import GetStatusResponse
 from watchword.v1.settings_pb2 import Settings
 
@@ -32,10 +34,14 @@ ASSIGNED = "assigned"
 ADVANCED = "counter advanced"
 CLASSIFIED = "kind recorded"
 THERE = "there already"
-REVOKED: Final = worded(
-    "not imported, because these tokens were reported lost or deleted for good; "
-    "if nobody else can have their secrets, use `watchword token import --revive`"
-)
+# Why a row is skipped, by the reason of the cluster's refusal.
+ENDED: Final = {
+    "SECRET_REVOKED": worded("not imported, because this token was reported lost, deleted or disabled here"),
+    "ENDED_BY_STAFF": worded(
+        "not imported, because this token was taken from this user here (if another user has it, unassign it first)"
+    ),
+}
+STAYS_DISABLED: Final = worded("this token stays disabled")
 UNKNOWN_KIND: Final = by_place(
     "the file doesn’t say which tokens are hardware, so reporting a lost phone disables them too; if all are of one "
     "kind, add --kind hardware or --kind app",
@@ -47,15 +53,12 @@ UNKNOWN_KIND: Final = by_place(
 RESTORES: Final = worded(
     "these tokens were deleted from the cluster, and this import adds them again; check that none is lost"
 )
-STILL_WORKS: Final = worded(
-    "these tokens no longer work on the old server, but are active here; disable them with `watchword token disable`"
-)
 
 Show = Callable[[FoundToken, str], None]
 Results = Sequence[StoredToken | WatchwordError]
 
 
-class Cluster(OwnerCalls, Protocol):
+class Cluster(OwnerCalls, DisablingCalls, Protocol):
     """The methods of `watchword.client.Client` that are used here."""
 
     async def get_settings(self) -> Settings: ...
@@ -70,9 +73,9 @@ class Cluster(OwnerCalls, Protocol):
 class TokenImport:
     """The import of one file. `domain` is removed from usernames. `plan` is completed by `check`.
 
-    A token that is already in the cluster is not an error, so an interrupted import can be repeated. A token that was
-    revoked is skipped with a warning, unless `revive` is set. Both methods raise WatchwordError if the
-    cluster is unavailable or refuses the caller.
+    A token that is already in the cluster is not an error, so an interrupted import can be repeated. A row whose secret
+    or assignment staff have ended is skipped with a warning, unless `revive` has its user or serial number. Both
+    methods raise WatchwordError if the cluster is unavailable or refuses the caller.
     """
 
     def __init__(
@@ -84,12 +87,12 @@ class TokenImport:
         domain: str = "",
         *,
         create_users: bool = False,
-        revive: bool = False,
+        revive: Iterable[str] = (),
     ) -> None:
         self._file = file
         self._report: Report = lambda problem: report(_label_problem(problem, file.labels))
         self._domain = domain
-        self._revive = revive
+        self._revival = Revival(revive)
         self._progress = progress
         assigner = Assigner(assignments)
         self.rows = [
@@ -102,12 +105,13 @@ class TokenImport:
         self.plan.warn_of_file(*file.warnings, *assigner.warnings())
         self.plan.notes += _describe_skipped_entries(file)
         phones = [replace(each, user=_without_domain(each.user, domain)) for each in file.phones]
-        self._owners = Owners(phones, self.plan, self._report, create=create_users, revive=revive)
+        self._owners = Owners(phones, self.plan, self._report, create=create_users, revival=self._revival)
+        self._revoked = RevokedRows(self.plan, self._report)
 
     @property
     def has_skipped(self) -> bool:
         """Whether the file has entries that are neither imported nor wrong. It is known after `check`."""
-        return bool(self._file.left_behind) or SKIPPED in self.plan.counts
+        return bool(self._file.left_behind) or SKIPPED in self.plan.counts or bool(self._owners.skipped)
 
     async def run(
         self, cluster: Cluster, *, partial: bool, confirm: Confirm = lambda _plan: True, show: Show | None = None
@@ -122,6 +126,7 @@ class TokenImport:
         async def put(requests: Sequence[AddTokenRequest], number: int) -> Results:
             return await cluster.put_tokens(requests, request_id=f"{run}.{number}")
 
+        self._owners.failed |= await self._revoked.disable(cluster, run)
         await self._owners.put_users(cluster, run)
         async for token, result in self._results("importing", cluster, self._accepted, put, CHANGED_MAX):
             if isinstance(result, WatchwordError):
@@ -129,12 +134,13 @@ class TokenImport:
                 self._owners.failed.add(token.line)
         await self._owners.put_pins(cluster, run)
         wrong += len(self._owners.failed)
-        return Outcome(checked.rows, wrong, checked.rows - wrong)
+        return Outcome(checked.rows, wrong, checked.rows - wrong, checked.skipped)
 
     async def check(self, cluster: Cluster, show: Show | None = None) -> Outcome:
         """Check all tokens, and change nothing. `show` is called for each valid token, with what would happen to it."""
+        await self._check_revoked(cluster, show)
         for row in self.rows:
-            if isinstance(row, Problem):
+            if isinstance(row, Problem) and row.line not in self._revoked.lines:
                 self._report(row)
         settings = await cluster.get_settings()
         most = settings.tokens_per_user_max
@@ -147,65 +153,80 @@ class TokenImport:
             if isinstance(result, NotFound) and self._owners.create:
                 checked.append((token, StoredToken("", 0)))
                 new[normalised_name(token.user)] += 1
-            elif isinstance(result, WatchwordError) and result.reason == "SECRET_REVOKED":
-                self.plan.warn(token.line, REVOKED)
+            elif why := self._why_ended(token, result):
+                self.plan.withhold(token.line, token.serial or token.user, why, partial(command_to_revive, "token"))
                 self.plan.counts[SKIPPED] += 1
             elif isinstance(result, WatchwordError):
                 self._report(_refusal(token, result))
             elif result.settings and (other := joined("; ", _differences(token, result.settings))):
-                self._report(Problem(token.line, _other_settings(other)))
+                self._report(Problem(token.line, _other_settings(token, other)))
             else:
                 checked.append((token, result))
                 new[normalised_name(token.user)] += not result.token_id
+        fitting: list[tuple[FoundToken, StoredToken]] = []
         for token, stored in checked:
             # The cluster checks each token alone, but the file may have several for one user.
             if token.user and not stored.token_id and stored.user_tokens + new[normalised_name(token.user)] > most:
                 self._report(Problem(token.line, worded("its user would have more than %(most)s tokens", most=most)))
-                continue
-            change = self._change_of(token, stored)
-            if change == ADDED and token.serial and token.hardware is None and UNKNOWN_KIND not in self.plan.notes:
-                self.plan.notes.append(UNKNOWN_KIND)
-            if isinstance(stored, DeletedToken):
-                self.plan.warn(token.line, RESTORES)
-            kind = "added again after deletion" if isinstance(stored, DeletedToken) else change
-            self.plan.counts[UNCHANGED if change == THERE else kind] += 1
-            self._accepted.append(token)
-            if show:
-                show(token, change)
-        await self._check_retired(cluster)
+            else:
+                fitting.append((token, stored))
+        wrong_phones = await self._owners.check(cluster, [token for token, _ in fitting], settings)
+        for token, stored in fitting:
+            if token.line not in self._owners.refused:
+                self._accept(token, stored, show)
+        self._revival.covers(*(_without_domain(phone.user, self._domain) for phone in self._file.phones))
+        self._revival.check_all_found()
+        return self._count_rows(wrong_phones)
+
+    def _count_rows(self, wrong_phones: int) -> Outcome:
+        """A row that marks a stored token as revoked counts as imported. Other rows that are left out don't count."""
+        file = self._file
+        left_behind = {entry.line for entry in file.left_behind}
+        problems = {row.line for row in self.rows if isinstance(row, Problem)}
+        revoked = self._revoked.lines
         rows = len(self.rows) - self.plan.counts[SKIPPED]
-        wrong = rows - len(self._accepted) + await self._owners.check(cluster, self._accepted, settings)
-        return Outcome(rows + len(self._file.phones), wrong, 0)
+        wrong = rows - len(self._accepted) - len(revoked & problems) + wrong_phones
+        rows += len(revoked - problems) + len(file.phones) - self._owners.skipped
+        skipped = self.plan.counts[SKIPPED] + self._owners.skipped + len(left_behind - revoked)
+        return Outcome(rows, wrong, 0, skipped + file.rows_without_token)
 
-    def _change_of(self, token: FoundToken, stored: StoredToken) -> str:
-        """What the import does with a valid token."""
-        known = stored.settings
-        if known is None:
-            return THERE if stored.token_id else ADDED
-        if token.user and not known.user_id:
-            return ASSIGNED
-        if token.type == TOKEN_TYPE_HOTP and token.counter > known.counter:
-            return ADVANCED
-        known_kind = known.hardware if known.HasField("hardware") else None
-        has_other_kind = token.serial and token.hardware not in (None, known_kind)
-        return CLASSIFIED if has_other_kind else THERE
+    def _why_ended(self, token: FoundToken, result: StoredToken | WatchwordError) -> str:
+        """Why staff have overruled a row, or an empty text."""
+        if isinstance(result, WatchwordError):
+            return ENDED.get(result.reason, "")
+        # While the command version is below 16, the cluster would add a deleted token that can still be restored.
+        is_ended = isinstance(result, DeletedToken) and not self._revival.covers(token.serial, token.user)
+        return ENDED["SECRET_REVOKED"] if is_ended else ""
 
-    async def _check_retired(self, cluster: Cluster) -> None:
-        """Warn of tokens that an earlier import added, and that were disabled or revoked on the old server since."""
-        retired = [
-            replace(each.token, line=each.line, user="" if each.token.serial else user)
-            for each in self._file.left_behind
-            if each.token and not any(limit_errors(each.token))
-            for user in [_without_domain(each.token.user, self._domain)]
-        ]
-        results = self._results("checking", cluster, retired, lambda each, _: cluster.check_tokens(each), TOKENS_MAX)
-        active = [
-            token.line
-            async for token, result in results
-            if isinstance(result, StoredToken) and result.settings and result.settings.state == TOKEN_STATE_ACTIVE
-        ]
-        if active:
-            self.plan.warn_of_file(labeled(_entries(active, self._file.labels), STILL_WORKS))
+    def _accept(self, token: FoundToken, stored: StoredToken, show: Show | None) -> None:
+        """Add a valid token to the plan."""
+        change = _change_of(token, stored)
+        if change == ADDED and token.serial and token.hardware is None and UNKNOWN_KIND not in self.plan.notes:
+            self.plan.notes.append(UNKNOWN_KIND)
+        if isinstance(stored, DeletedToken):
+            self.plan.warn(token.line, RESTORES)
+        if stored.settings and stored.settings.state == TOKEN_STATE_DISABLED:
+            self.plan.withhold(token.line, stored.token_id, STAYS_DISABLED, "watchword token enable {}".format)
+        kind = "added again after deletion" if isinstance(stored, DeletedToken) else change
+        self.plan.counts[UNCHANGED if change == THERE else kind] += 1
+        self._accepted.append(token)
+        if show:
+            show(token, change)
+
+    async def _check_revoked(self, cluster: Cluster, show: Show | None) -> None:
+        """Find the stored tokens that the file marks as no longer valid."""
+        entries: list[LeftBehind | RevokedRow] = [row for row in self.rows if isinstance(row, RevokedRow)]
+        entries += self._file.left_behind
+        tokens = {
+            entry.line: replace(entry.token, line=entry.line, user=_without_domain(entry.token.user, self._domain))
+            for entry in entries
+            if entry.token
+        }
+        lookups = list(list_lookups(tokens.values()))
+        results = self._results("checking", cluster, lookups, lambda each, _: cluster.check_tokens(each), TOKENS_MAX)
+        async for lookup, result in results:
+            if isinstance(result, StoredToken) and result.settings and self._revoked.add(lookup.line, result) and show:
+                show(replace(tokens[lookup.line], period_s=result.settings.period), DISABLED)
 
     async def _results(
         self,
@@ -218,7 +239,7 @@ class TokenImport:
         """Send tokens in batches, with pauses for sign-ins, and yield each with its result."""
         done = 0
         pace = Pace(cluster)
-        all_requests = (_request(token, revive=self._revive) for token in tokens)
+        all_requests = (_request(token, revive=self._revival.covers(token.serial, token.user)) for token in tokens)
         for number, requests in enumerate(batches(all_requests, AddTokenRequest.ByteSize, batch_size)):
             begun_s = time.monotonic()
             results = await with_retries(partial(call, requests, number))
@@ -227,6 +248,19 @@ class TokenImport:
             done += len(requests)
             self._progress(step, done, len(tokens))
             await pace.pause(begun_s)
+
+
+def _change_of(token: FoundToken, stored: StoredToken) -> str:
+    """What the import does with a valid token."""
+    known = stored.settings
+    if known is None:
+        return THERE if stored.token_id else ADDED
+    if token.user and not known.user_id:
+        return ASSIGNED
+    if stored.advances or (token.type == TOKEN_TYPE_HOTP and token.counter > known.counter):
+        return ADVANCED
+    known_kind = known.hardware if known.HasField("hardware") else None
+    return CLASSIFIED if token.serial and token.hardware not in (None, known_kind) else THERE
 
 
 def _label_problem(problem: Problem, labels: Mapping[int, str]) -> Problem:
@@ -252,10 +286,12 @@ def _entries(lines: Sequence[int], labels: Mapping[int, str]) -> str:
 def _assign_and_check(token: FoundToken, assigner: Assigner, domain: str) -> FoundToken | Problem:
     """Return the token with its final user, or a Problem."""
     try:
-        token = assigner.assign(token)
+        assigned = assigner.assign(token)
     except ValueError as error:
         return Problem(token.line, message_of(error))
-    token = replace(token, user=_without_domain(token.user, domain))
+    if isinstance(assigned, RevokedRow):
+        return assigned
+    token = replace(assigned, user=_without_domain(assigned.user, domain))
     errors = joined("; ", limit_errors(token))
     return Problem(token.line, errors) if errors else token
 
@@ -289,15 +325,12 @@ def _request(token: FoundToken, *, revive: bool) -> AddTokenRequest:
     )
 
 
-def _other_settings(other: str) -> str:
-    return by_place(
-        f"the cluster has this token with {other}, so its codes may be rejected; if the file is "
-        "right, delete the token with `watchword token delete`, and import it again with --revive",
-        on_pages=worded(
-            "the cluster has this token with %(other)s, so its codes may be rejected; if the file is right, delete "
-            "the token, and then use `watchword token import --revive`",
-            other=other,
-        ),
+def _other_settings(token: FoundToken, other: str) -> str:
+    return worded(
+        "the cluster has this token with %(other)s, so its codes may be rejected; if the file is right, delete the "
+        "token with `watchword token delete`, and run `%(command)s`",
+        other=other,
+        command=command_to_revive("token", token.serial or token.user),
     )
 
 

@@ -19,6 +19,7 @@ from connectors.imports.tables.headings import fold_heading, quote_heading
 from connectors.imports.tables.rows import Row
 from connectors.imports.tables.table import Table
 from connectors.imports.tokens.mentions import titles_of
+from connectors.imports.tokens.model import FoundToken, RevokedRow
 from connectors.imports.vocabulary import CELL_WORDS, FLAGS, USER_HEADINGS, any_of, make_token_heading_matcher
 from connectors.messages import by_place, worded
 
@@ -39,17 +40,18 @@ class Verdict(NamedTuple):
     status: Status
     where: str
 
-    def refusal(self, line: int) -> Problem:
+    def refusal(self, line: int, token: FoundToken | None) -> Problem:
+        """The row's error. `token` is None if it can't be read. A returned token with a serial number stays valid."""
         how = by_place(
             "use --partial to import the others, or --ignore-remarks to import all",
             on_pages=worded("to import it anyway, remove that remark"),
         )
-        return Problem(
-            line,
-            worded(
-                "%(where)s marks this token as %(status)s; %(how)s", where=self.where, status=self.status.value, how=how
-            ),
+        what = worded(
+            "%(where)s marks this token as %(status)s; %(how)s", where=self.where, status=self.status.value, how=how
         )
+        if token is None or (self.status is Status.RETURNED and token.serial):
+            return Problem(line, what)
+        return RevokedRow(line, what, token)
 
 
 _WORDS: Final = CELL_WORDS["tokens"]

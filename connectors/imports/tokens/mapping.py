@@ -28,7 +28,7 @@ def _headings_of(name: str, words: Sequence[str]) -> list[str]:
 
 COLUMNS: Final[Mapping[str, Sequence[str]]] = {
     **{name: _headings_of(name, words) for name, words in TOKEN_HEADINGS["columns"].items()},
-    "last_step": (),  # this and the drift are written by `watchword token export`
+    "last_step": ("last_t",),  # this and the drift are in `watchword token export`, and in django-otp's table
     "drift": (),
     "interval_or_event": ("interval_or_counter",),  # multiOTP
 }

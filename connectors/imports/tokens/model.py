@@ -1,6 +1,7 @@
 """An OATH token as it was read from a file of any format, and what the operator says about that file."""
 
 import re
+import time
 from base64 import urlsafe_b64decode
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
@@ -33,6 +34,7 @@ UNKNOWN: Final = -1  # a period that the file does not state
 USUAL_SECRET_BYTES: Final = frozenset({10, 16, 20, 32, 64})
 SHA2_SECRET_BYTES: Final = (32, 64)
 NO_KEY: Final = "the file must contain only hexadecimal digits, or the key that privacyIDEA printed"
+_CLOCK_AHEAD_MAX_S: Final = 24 * 3600
 _BASE64_KEY: Final = re.compile(r"[A-Za-z0-9_-]{43}=")
 
 ASK_FOR_ALGORITHM: Final = by_place(
@@ -95,6 +97,13 @@ class FoundToken:
 
 
 @dataclass(frozen=True, slots=True)
+class RevokedRow(Problem):
+    """A row that marks its token as no longer valid. It is no error if the cluster has that token to disable."""
+
+    token: FoundToken
+
+
+@dataclass(frozen=True, slots=True)
 class FoundPhone:
     """The phone number to which another server sends a user's codes, in E.164 format."""
 
@@ -128,6 +137,13 @@ class TokenFile:
     phones: list[FoundPhone] = field(default_factory=list)
     left_behind: list[LeftBehind] = field(default_factory=list)
     labels: dict[int, str] = field(default_factory=dict)  # what identifies an entry, if its "line" is only a position
+    rows_without_token: int = 0  # such as titles and remarks
+
+
+def has_step_as_counter(token: FoundToken) -> bool:
+    """Whether a time-based token's counter can be its last time step, as most servers keep it. A Unix time can't."""
+    period_s = token.period_s if token.period_s > 0 else PERIOD_S
+    return token.type == TOKEN_TYPE_TOTP and 0 < token.counter <= (time.time() + _CLOCK_AHEAD_MAX_S) // period_s
 
 
 def key_of(text: str) -> bytes | None:

@@ -6,19 +6,21 @@ It never replaces a PIN or a phone number that a user already has in the cluster
 import asyncio
 import secrets
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from operator import attrgetter
+from shlex import quote
 from typing import Final, Protocol
 
-from connectors.imports.batching import CHANGED_MAX, with_retries
+from connectors.imports.batching import CHANGED_MAX, call_for_each, with_retries
 from connectors.imports.errors import Problem
 from connectors.imports.plan import Plan, Report
+from connectors.imports.revival import Revival, command_to_revive
 from connectors.imports.tokens.model import FoundPhone, FoundToken
 from connectors.pace import Pace, Status
 from factors import pin as pins
-from watchword.errors import FailedPrecondition, InvalidArgument, NotFound, WatchwordError
+from watchword.errors import NotFound, WatchwordError
 from watchword.names import normalised_name
 from watchword.people_calls import CHANGES_MAX, PlannedChange
 from watchword.v1.administration_pb2 import GetUserResponse, User
@@ -27,7 +29,9 @@ from watchword.v1.people_pb2 import METHOD_TEXT_MESSAGE, PersonChange
 from watchword.v1.settings_pb2 import OATH_PIN_REQUIRED, Settings
 
 NO_SUCH_USER: Final = "its user does not exist; add the user or use --create-users"
-ADDED_DISABLED: Final = "these users were deleted, so they are added as disabled; enable those who may sign in again"
+ADDED_DISABLED: Final = "this user was deleted or renamed, and is added as disabled"
+PHONE_ENDED: Final = "not imported, because this phone number was taken from the user here"
+PIN_ENDED: Final = "its PIN is not imported, because the user's PIN was removed here"
 OTHER_PHONE: Final = "not imported, since these users have another phone number here"
 PINS_UNUSED: Final = (
     "this cluster does not ask for PINs, so users will sign in with the code alone; "
@@ -79,10 +83,14 @@ class _Owner:
 class Owners:
     """Plans and makes the changes to users. `failed` collects the lines that the cluster refuses during the import."""
 
-    def __init__(self, phones: Sequence[FoundPhone], plan: Plan, report: Report, *, create: bool, revive: bool) -> None:
+    def __init__(
+        self, phones: Sequence[FoundPhone], plan: Plan, report: Report, *, create: bool, revival: Revival
+    ) -> None:
         self.create = create
         self.failed: set[int] = set()
-        self._revive = revive
+        self.refused: set[int] = set()  # the lines whose users the cluster would refuse
+        self.skipped = 0  # entries with a phone number that staff have taken from its user
+        self._revival = revival
         self._phones = phones
         self._plan = plan
         self._report = report
@@ -102,45 +110,69 @@ class Owners:
             return (await with_retries(partial(cluster.get_user, owner.name))).user
 
         wrong = 0
-        async for owner, user in _call_for_each(cluster, concerned, look_up):
-            if isinstance(user, User) or (self.create and isinstance(user, NotFound)):
-                self._plan_user(owner, user if isinstance(user, User) else None)
+        found: list[tuple[_Owner, User | None]] = []
+        async for owner, user in call_for_each(cluster, concerned, look_up):
+            if isinstance(user, User):
+                found += [(owner, user)] if owner.phones or owner.with_pins else []
+                continue
+            if self.create and isinstance(user, NotFound):
+                found.append((owner, None))
                 continue
             for phone in owner.phones:
                 self._report(
                     Problem(phone.line, NO_SUCH_USER if isinstance(user, NotFound) else _describe_refusal(user))
                 )
                 wrong += 1
-        await self._warn_of_deleted_users(cluster)
+        await self._plan_users(cluster, found)
+        wrong += sum(phone.line in self.refused for phone in self._phones)
         if any(isinstance(pin, PinHash) for _, _, pin in self._pins):
             self._plan.notes.append(PINS_UNSEEN)
         if self._pins and settings.oath_pin != OATH_PIN_REQUIRED:
             self._plan.warn_of_file(PINS_UNUSED)
         return wrong
 
-    async def _warn_of_deleted_users(self, cluster: OwnerCalls) -> None:
+    async def _plan_users(self, cluster: OwnerCalls, found: Sequence[tuple[_Owner, User | None]]) -> None:
+        """Ask the cluster what it would leave out for each user, and add the rest to the plan."""
+
+        async def ask(changes: Sequence[PersonChange], revive: bool) -> Sequence[PlannedChange]:
+            return await with_retries(partial(cluster.plan_people, changes, is_import=True, revive=revive))
+
         pace = Pace(cluster)
-        for first in range(0, len(self._changes) if self.create else 0, CHANGES_MAX):
+        for first in range(0, len(found), CHANGES_MAX):
             begun_s = time.monotonic()
-            batch = self._changes[first : first + CHANGES_MAX]
-            plan = partial(cluster.plan_people, [change for _, change in batch], is_import=True, revive=self._revive)
-            for (line, _), planned in zip(batch, await with_retries(plan), strict=True):
-                if planned.stays_disabled:
-                    self._plan.warn(line, ADDED_DISABLED)
+            batch = found[first : first + CHANGES_MAX]
+            changes = [_change_with_phone(owner, user) for owner, user in batch]
+            answers = await self._revival.send_changes(changes, ask)
+            for (owner, user), change, planned in zip(batch, changes, answers, strict=True):
+                if planned.error is not None and (user is None or change.HasField("person")):
+                    self._refuse(owner, planned.error, with_tokens=user is None)
+                else:
+                    self._plan_user(owner, user, change, planned)
+                if user is not None or planned.error is None:
+                    self._plan_pin(owner, user, planned)
             await pace.pause(begun_s)
 
-    def _plan_user(self, owner: _Owner, user: User | None) -> None:
-        change = PersonChange(user_id=owner.name)
+    def _refuse(self, owner: _Owner, error: WatchwordError, *, with_tokens: bool) -> None:
+        entries: list[FoundToken | FoundPhone] = [*(owner.tokens if with_tokens else ()), *owner.phones]
+        for entry in entries:
+            self._report(Problem(entry.line, _describe_refusal(error)))
+            self.refused.add(entry.line)
+
+    def _plan_user(self, owner: _Owner, user: User | None, change: PersonChange, planned: PlannedChange) -> None:
         stored = user or User()
         line = owner.phones[0].line if owner.phones else owner.tokens[0].line
         if user is None:
             self._plan.counts["users added"] += 1
-        number = stored.person.phone or (owner.phones[0].number if owner.phones else "")
+        if user is None and planned.stays_disabled:
+            self._plan.withhold(line, owner.name, ADDED_DISABLED, lambda name: f"watchword user enable {quote(name)}")
         for phone in owner.phones:
-            if phone.number not in (number, stored.person.backup_phone):
+            if phone.number not in (stored.person.phone, change.person.phone, stored.person.backup_phone):
                 self._plan.warn(phone.line, OTHER_PHONE)
-        if owner.phones and not stored.person.phone:
-            change.person.phone = number
+        if "phone" in planned.withheld_fields:
+            self._plan.withhold(line, owner.name, PHONE_ENDED, partial(command_to_revive, "token"))
+            self.skipped += len(owner.phones)
+            change.ClearField("person")
+        elif change.person.phone:
             self._plan.counts["phone numbers added"] += 1
             if not (owner.tokens or stored.token_count or stored.person.method):
                 change.person.method = METHOD_TEXT_MESSAGE
@@ -148,26 +180,35 @@ class Owners:
                 self._plan.warn(line, TEXTS_NOT_ALLOWED)
         if user is None or change.HasField("person"):
             self._changes.append((line, change))
-        if (found := owner.with_pins) and found[0].pin is not None and not stored.HasField("pin"):
-            self._pins.append((found[0].line, owner.name, found[0].pin))
-            self._plan.counts["PINs added"] += 1
-            if len(found) > 1:
-                self._plan.warn(found[0].line, SEVERAL_PINS)
+
+    def _plan_pin(self, owner: _Owner, user: User | None, planned: PlannedChange) -> None:
+        found = owner.with_pins
+        if not found or found[0].pin is None or (user is not None and user.HasField("pin")):
+            return
+        line = found[0].line
+        if planned.pin_ended:
+            self._plan.withhold(line, owner.name, PIN_ENDED, lambda name: f"watchword user enroll {quote(name)}")
+            return
+        self._pins.append((line, owner.name, found[0].pin))
+        self._plan.counts["PINs added"] += 1
+        if len(found) > 1:
+            self._plan.warn(line, SEVERAL_PINS)
 
     async def put_users(self, cluster: OwnerCalls, run: str) -> None:
         """Add the users and the phone numbers. `run` makes the request ids unique."""
+
+        async def put(first: int, changes: Sequence[PersonChange], revive: bool) -> Sequence[WatchwordError | None]:
+            request_id = f"{run}.{'r' if revive else 'u'}{first}"
+            return await with_retries(
+                partial(cluster.put_people, changes, request_id=request_id, is_import=True, revive=revive)
+            )
+
         pace = Pace(cluster)
         for first in range(0, len(self._changes), CHANGED_MAX):
             begun_s = time.monotonic()
             batch = self._changes[first : first + CHANGED_MAX]
-            put = partial(
-                cluster.put_people,
-                [change for _, change in batch],
-                request_id=f"{run}.u{first}",
-                is_import=True,
-                revive=self._revive,
-            )
-            for (line, _), error in zip(batch, await with_retries(put), strict=True):
+            errors = await self._revival.send_changes([change for _, change in batch], partial(put, first))
+            for (line, _), error in zip(batch, errors, strict=True):
                 if error is not None:
                     self._fail(line, error)
             await pace.pause(begun_s)
@@ -179,13 +220,21 @@ class Owners:
             await with_retries(partial(cluster.import_pin, user, hashed, request_id=f"{run}.p{line}"))
 
         wanted = [entry for entry in self._pins if entry[0] not in self.failed]
-        async for (line, _, _), error in _call_for_each(cluster, wanted, put):
+        async for (line, _, _), error in call_for_each(cluster, wanted, put):
             if error is not None:
                 self._fail(line, error)
 
     def _fail(self, line: int, error: WatchwordError) -> None:
         self._report(Problem(line, _describe_refusal(error)))
         self.failed.add(line)
+
+
+def _change_with_phone(owner: _Owner, user: User | None) -> PersonChange:
+    """The change that adds the user, and gives the file's first number to a user who has none."""
+    change = PersonChange(user_id=owner.name)
+    if owner.phones and not (user and user.person.phone):
+        change.person.phone = owner.phones[0].number
+    return change
 
 
 def _describe_refusal(error: WatchwordError) -> str:
@@ -195,23 +244,3 @@ def _describe_refusal(error: WatchwordError) -> str:
 def _hash_pin(pin: str) -> PinHash:
     salt = secrets.token_bytes(pins.SALT_BYTES)
     return PinHash(salt=salt, hash=pins.hash_pin(pin, salt), **pins.COST._asdict())
-
-
-async def _call_for_each[Item, T](
-    cluster: Status, items: Sequence[Item], call: Callable[[Item], Awaitable[T]]
-) -> AsyncIterator[tuple[Item, T | WatchwordError]]:
-    """Make one call for each item, in batches, and yield its result or the error that concerns only this item."""
-
-    async def attempt(item: Item) -> T | WatchwordError:
-        try:
-            return await call(item)
-        except (NotFound, InvalidArgument, FailedPrecondition) as error:
-            return error
-
-    pace = Pace(cluster)
-    for first in range(0, len(items), CHANGED_MAX):
-        begun_s = time.monotonic()
-        batch = items[first : first + CHANGED_MAX]
-        for pair in zip(batch, await asyncio.gather(*map(attempt, batch)), strict=True):
-            yield pair
-        await pace.pause(begun_s)

@@ -14,6 +14,7 @@ from typing import Final, NamedTuple, Protocol
 from connectors.imports.batching import CHANGED_MAX, RETRIES_S, batches, with_retries
 from connectors.imports.errors import FileRefused, MailWaits, Problem, Skipped
 from connectors.imports.plan import Confirm, Outcome, Plan, Progress, Report
+from connectors.imports.revival import Revival
 from connectors.imports.tables.source import SourceFile
 from connectors.imports.users.checked_rows import CheckedRows
 from connectors.imports.users.checkpoint import Checkpoint
@@ -71,8 +72,8 @@ def _batches(rows: Iterable[UserRow | Problem], rows_max: int) -> Iterator[_Batc
 class UserImport:
     """The import of one file. `plan` is filled in by `check`. Set `is_approved` if an operator confirms the plan.
 
-    `check` calls `on_old_values` for each row that would replace some of a user's values. With `revive`, the import
-    also enables users whom others have disabled or deleted.
+    `check` calls `on_old_values` for each row that would replace some of a user's values. The users in `revive` get
+    all that the file says, even what staff have ended.
     """
 
     def __init__(
@@ -82,14 +83,14 @@ class UserImport:
         report: Report,
         progress: Progress = lambda _step, _done, _total: None,
         *,
-        revive: bool = False,
+        revive: Iterable[str] = (),
         on_old_values: Callable[[UserRow, Person], None] = lambda _row, _old_values: None,
         monotonic: Callable[[], float] = time.monotonic,
         sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
     ) -> None:
         self.plan = Plan()
         self.is_approved = False
-        self._revive = revive
+        self._revival = Revival(revive)
         self._file = file
         self._users = users
         self._report = report
@@ -104,7 +105,8 @@ class UserImport:
         """Return a digest of the file, its mapping and the cluster. Only an import with the same one can resume."""
         table = self._users.table
         mapping = f"{table.source.form} {table.columns} {self._users.mail_is_user} {self._users.mapping!r}"
-        return sha256(f"{cluster} {self._file.digest()} {mapping} {partial} {self._revive}".encode()).hexdigest()
+        revived = sorted(self._revival.names)
+        return sha256(f"{cluster} {self._file.digest()} {mapping} {partial} {revived}".encode()).hexdigest()
 
     async def run(
         self,
@@ -167,6 +169,7 @@ class UserImport:
             await (pace.pause(begun_s) if pace else self._sleep(0))
         review.finish()
         if cluster:
+            self._revival.check_all_found()
             await review.compare(cluster, count, self._monotonic, self._sleep)
         self.plan = review.plan
         self._checked = checked if checked.is_complete else None
@@ -176,9 +179,12 @@ class UserImport:
         self, cluster: Cluster, users: Sequence[UserRow], lease: HeldLease | None, review: Review, show: Show
     ) -> list[Problem]:
         """Add a batch to the plan. Returns the rows that the cluster would refuse."""
-        changes = [row.change for row in users]
-        plan = partial(cluster.plan_people, changes, lease=lease, is_import=True, revive=self._revive)
-        answers = await with_retries(plan, self._sleep)
+
+        async def ask(changes: Sequence[PersonChange], revive: bool) -> Sequence[PlannedChange]:
+            plan = partial(cluster.plan_people, changes, lease=lease, is_import=True, revive=revive)
+            return await with_retries(plan, self._sleep)
+
+        answers = await self._revival.send_changes([row.change for row in users], ask)
         refused = []
         for row, planned in zip(users, answers, strict=True):
             # A full email queue is not an error yet: the import waits until the queue has free capacity.
@@ -245,21 +251,24 @@ class UserImport:
         self, cluster: Cluster, users: Sequence[UserRow], lease: HeldLease | None, request_id: str
     ) -> list[Problem]:
         """Change users, and return those that the cluster refuses. Raises MailWaits if the email queue stays full."""
-        refused = []
-        for attempt, wait_s in enumerate((*RETRIES_S, None)):
-            changes = [row.change for row in users]
-            # The cluster remembers a refusal by its request id, so each further attempt needs another id.
-            this = f"{request_id}.{attempt}" if attempt else request_id
+
+        async def send(this: str, changes: Sequence[PersonChange], revive: bool) -> Sequence[WatchwordError | None]:
             put = partial(
                 cluster.put_people,
                 changes,
                 lease=lease,
-                request_id=this,
+                request_id=f"{this}r" if revive else this,
                 approves_disconnects=self.is_approved,
                 is_import=True,
-                revive=self._revive,
+                revive=revive,
             )
-            errors = await with_retries(put, self._sleep)
+            return await with_retries(put, self._sleep)
+
+        refused = []
+        for attempt, wait_s in enumerate((*RETRIES_S, None)):
+            # The cluster remembers a refusal by its request id, so each further attempt needs another id.
+            this = f"{request_id}.{attempt}" if attempt else request_id
+            errors = await self._revival.send_changes([row.change for row in users], partial(send, this))
             failed = [(row, error) for row, error in zip(users, errors, strict=True) if error is not None]
             refused += [_refusal(row, error) for row, error in failed if error.reason != OUTBOX_FULL]
             users = [row for row, error in failed if error.reason == OUTBOX_FULL]

@@ -8,6 +8,7 @@ from connectors.imports.batching import with_retries
 from connectors.imports.errors import FileRefused, Problem, Skipped
 from connectors.imports.line_lists import LineList
 from connectors.imports.plan import Plan
+from connectors.imports.revival import command_to_revive
 from connectors.imports.tables.cells import plain
 from connectors.imports.tables.column_map import mapping_as_options
 from connectors.imports.tables.headings import quote_heading
@@ -25,8 +26,7 @@ from watchword.v1.people_pb2 import Person
 
 ENABLES: Final = worded("these users are disabled in the cluster, and this import enables them again")
 STAYS_DISABLED: Final = worded(
-    "these users stay disabled, because staff or a directory have disabled or deleted them; "
-    "enable those who may sign in again, or use `watchword user import --revive`"
+    "this user stays disabled, because staff or a directory have disabled, deleted or renamed the user"
 )
 SHARED: Final = worded(
     "an earlier row has the same phone number or email address; check that these are different people"
@@ -105,7 +105,13 @@ class Review:
         if "enabled" in planned.changed_fields and person.enabled:
             self.plan.warn(row.line, ENABLES)
         if planned.stays_disabled:
-            self.plan.warn(row.line, STAYS_DISABLED)
+            self.plan.withhold(row.line, row.change.user_id, STAYS_DISABLED, _command_to_revive)
+        if planned.withheld_fields:
+            why = worded(
+                "%(fields)s: the file has a value that was taken from this user here, so it is not imported",
+                fields=", ".join(planned.withheld_fields),
+            )
+            self.plan.withhold(row.line, row.change.user_id, why, _command_to_revive)
         if planned.phone_stays_delayed:
             self.plan.warn(row.line, STAYS_DELAYED)
         if planned.effect == "added" and len(self._new_contacts) < NEW_CONTACTS_MAX:
@@ -155,6 +161,10 @@ class Review:
                 plan.warn_of_file(
                     f"{name}: no row has {' or '.join(map(quote_heading, sorted(words)))}; check the spelling"
                 )
+
+
+def _command_to_revive(name: str) -> str:
+    return command_to_revive("user", name)
 
 
 def _contacts(person: Person) -> Iterator[str]:

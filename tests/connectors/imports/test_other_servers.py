@@ -291,5 +291,5 @@ def test_moved_users_sign_in_with_their_pin_and_next_code(
 
     (tmp_path / "tokens.pi").write_bytes(encrypted(entry("anna", active=False), *others))
     again = json.loads(run(f"{move} --json"))
-    assert again["plan"] == {"unchanged": 3}
-    assert any(each.startswith("ANNA: these tokens no longer work on the old server") for each in again["doubts"])
+    assert again["plan"] == {"unchanged": 3, "disabled": 1}
+    run(f"verify anna 2468{code('anna', 27)}", 1)

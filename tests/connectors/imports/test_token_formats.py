@@ -68,7 +68,7 @@ def test_the_last_code_of_pam_oath_says_its_length(tmp_path: Path) -> None:
     ],
 )
 def test_tokens_that_nobody_should_use_are_refused(tmp_path: Path, text: str) -> None:
-    assert [type(each) for each in read(tmp_path, text).found] == [Problem]
+    assert [isinstance(each, Problem) for each in read(tmp_path, text).found] == [True]
 
 
 def test_a_search_that_was_cut_short_is_refused(tmp_path: Path) -> None:

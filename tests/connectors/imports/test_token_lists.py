@@ -78,7 +78,7 @@ def hotp(line: int, serial: str, counter: int = 0, hardware: bool | None = None)
             f'{RCDEVS}"OTP Token", "0052", "x", "TokenKey={BASE64[0]},{RCDEVS_SETTINGS}"\n',
             FoundToken(4, SECRETS[0], "", "0052", digits=8, period_s=60),
         ),
-        (f"serial,secret,drift (s)\n1,'{HEX[0]},-45\n", FoundToken(2, SECRETS[0], "", "1")),
+        (f"serial,secret,drift (s)\n1,'{HEX[0]},-45\n", FoundToken(2, SECRETS[0], "", "1", drift_steps=-2)),
         # pskc2csv
         (
             f"serial,secret,algorithm,response_length\n1,{HEX[0]},urn:ietf:params:xml:ns:keyprov:pskc:hotp,6\n",

@@ -56,7 +56,10 @@ def checked(token: FoundToken, users: Assignments) -> FoundToken | Problem:
 
 
 def user_of(users: Assignments, serial: str, user: str = "") -> str:
-    return Assigner(users).assign(FoundToken(1, bytes(20), user, serial)).user
+    assigned = Assigner(users).assign(FoundToken(1, bytes(20), user, serial))
+    if isinstance(assigned, Problem):
+        raise ValueError(assigned.what)  # noqa: TRY004 - as for a doubtful serial number
+    return assigned.user
 
 
 def saved(path: Path, lines: list[str], **sheets: list[str]) -> SourceFile:

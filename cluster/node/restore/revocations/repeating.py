@@ -18,6 +18,7 @@ from cluster.state.members.records import MEMBERS
 from cluster.state.rules import group_uses
 from cluster.state.sessions import revocation as consequences
 from cluster.state.site import programs
+from cluster.state.users import ended_by_staff
 from cluster.state.users.records import USERS
 
 # The events for which `sessions.revocation` ends what a user has obtained earlier, such as unsent setup links.
@@ -68,6 +69,7 @@ def _commit(state: State, change: Repeat, context: Context) -> None:
     """Each change has its own transaction, because lookups in a transaction take longer with each write."""
     transaction = state.begin_draft()
     change(transaction, context)
+    ended_by_staff.follow(transaction, Barrier())
     group_uses.follow(transaction, context)
     state.commit_draft(transaction)
 

@@ -8,7 +8,15 @@ from typing import Final
 
 from connectors.imports.errors import Problem
 from connectors.imports.tables.source import SourceFile
-from connectors.imports.tokens.model import PERIOD_S, TYPES, FoundToken, TokenFile, TokenMapping, algorithm_of
+from connectors.imports.tokens.model import (
+    PERIOD_S,
+    TYPES,
+    FoundToken,
+    RevokedRow,
+    TokenFile,
+    TokenMapping,
+    algorithm_of,
+)
 from connectors.messages import message_of, worded
 from watchword.v1.administration_pb2 import TOKEN_TYPE_TOTP, TokenType
 
@@ -37,9 +45,21 @@ def _tokens(lines: Iterable[str]) -> Iterator[FoundToken | Problem]:
             yield Problem(line, worded("the search has ended with an error, so tokens may be missing; search again"))
         if kinds:
             try:
-                yield _token(line, kinds[0], {name: values[0] for name, values in entry.items()})
+                yield _row(line, kinds[0], {name: values[0] for name, values in entry.items()})
             except ValueError as error:
                 yield Problem(line, message_of(error))
+
+
+def _row(line: int, kind: TokenType.ValueType, entry: dict[str, str]) -> FoundToken | RevokedRow:
+    token = _token(line, kind, entry)
+    now = datetime.now(UTC).strftime(_TIME)
+    if entry.get("ipatokendisabled", "").upper() == "TRUE":
+        return RevokedRow(line, worded("it is disabled; remove its entry, or enable it"), token)
+    if entry.get("ipatokennotafter", "9999") < now:
+        return RevokedRow(line, worded("it has expired; remove its entry"), token)
+    if entry.get("ipatokennotbefore", "") > now:
+        raise ValueError(worded("it is not valid yet; import it when it is"))
+    return token
 
 
 def _token(line: int, kind: TokenType.ValueType, entry: dict[str, str]) -> FoundToken:
@@ -47,12 +67,6 @@ def _token(line: int, kind: TokenType.ValueType, entry: dict[str, str]) -> Found
     algorithm = algorithm_of(entry.get("ipatokenotpalgorithm", "sha1"))
     if _KEY not in entry:
         raise ValueError(worded("it has no secret; only the Directory Manager can read that, so use ldapsearch -D"))
-    if entry.get("ipatokendisabled", "").upper() == "TRUE":
-        raise ValueError(worded("it is disabled; remove its entry, or enable it"))
-    if entry.get("ipatokennotafter", "9999") < datetime.now(UTC).strftime(_TIME):
-        raise ValueError(worded("it has expired; remove its entry"))
-    if entry.get("ipatokennotbefore", "") > datetime.now(UTC).strftime(_TIME):
-        raise ValueError(worded("it is not valid yet; import it when it is"))
     if algorithm is None:
         raise ValueError(worded("its algorithm is not one of SHA1, SHA256 and SHA512"))
     try:

@@ -88,8 +88,8 @@ def _token(row: Row, defaults: TokenDefaults, issuers: set[str]) -> FoundToken:
                     used=used,
                 )
             )
-    if token.type != TOKEN_TYPE_TOTP:  # the URI has the initial counter
-        token = replace(token, counter=max(token.counter, integer("counter", cells.get("counter") or "0")))
+    # The URI has the initial counter.
+    token = replace(token, counter=max(token.counter, integer("counter", cells.get("counter") or "0")))
     serial = identifier(worded("serial number"), cells.get("serial", ""), serial_number)
     if (
         "serial" not in cells

@@ -32,6 +32,7 @@ from connectors.imports.tokens.model import (
     TYPES,
     UNKNOWN,
     FoundToken,
+    RevokedRow,
     TokenDefaults,
     TokenFile,
     TokenMapping,
@@ -135,7 +136,7 @@ def tokens_in_container(
         # A vendor names the device that holds the key. privacyIDEA gives a serial number to apps, too.
         if isinstance(found, FoundToken) and pskc_key.serial and elements.root != privacyidea.ROOT:
             found = replace(found, hardware=True)
-        yield found
+        yield _revoke_if_expired(found, pskc_key, now) if isinstance(found, FoundToken) else found
 
 
 def _unlock(container: PSKC, elements: Counter[str], key: bytes | None, password: str) -> None:
@@ -188,12 +189,18 @@ def _forbidden(key: Key, now: datetime) -> str:
         )
     if policy.pin_usage not in (None, "Local"):
         return worded("its codes need the token's own PIN, which is not supported")
-    for start, expiry in ((policy.start_date, policy.expiry_date), (key.start_date, key.expiry_date)):
+    for start in (policy.start_date, key.start_date):
         if start is not None and now < _assume_utc(start):
             return worded("the token is not valid until %(start)s", start=format(start, "%Y-%m-%d"))
-        if expiry is not None and _assume_utc(expiry) < now:
-            return worded("the token expired on %(expiry)s", expiry=format(expiry, "%Y-%m-%d"))
     return ""
+
+
+def _revoke_if_expired(token: FoundToken, key: Key, now: datetime) -> FoundToken | RevokedRow:
+    for expiry in (key.policy.expiry_date, key.expiry_date):
+        if expiry is not None and _assume_utc(expiry) < now:
+            what = worded("the token expired on %(expiry)s", expiry=format(expiry, "%Y-%m-%d"))
+            return RevokedRow(token.line, what, token)
+    return token
 
 
 def _assume_utc(moment: datetime) -> datetime:

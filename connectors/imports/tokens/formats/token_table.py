@@ -1,7 +1,7 @@
 """Reads tables of tokens, as CSV or Excel: from vendors, from other servers, and from `watchword token export`."""
 
 import re
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import lru_cache
 from itertools import islice
@@ -20,12 +20,14 @@ from connectors.imports.tokens.checks import NO_COUNTER, without_odd_secrets, wi
 from connectors.imports.tokens.formats import yubico
 from connectors.imports.tokens.formats.headerless_lists import COMMENT, find_table
 from connectors.imports.tokens.formats.privacyidea import WITHOUT_STATES
+from connectors.imports.tokens.ignored_cells import IgnoredCells
 from connectors.imports.tokens.lost_tokens import LostTokens, Status, is_nobody
 from connectors.imports.tokens.mapping import KNOWN, headings_of, map_tokens
 from connectors.imports.tokens.mentions import USUAL, find_mentioned_settings, is_sentence, titles_of
 from connectors.imports.tokens.model import (
     ALGORITHMS,
     ASK_FOR_ALGORITHM,
+    PERIOD_S,
     SETTINGS,
     TYPES,
     UNKNOWN,
@@ -70,6 +72,9 @@ _TIMES: Final = {
 }
 _NUMBER: Final = re.compile(r"([0-9]{1,19})(?:[.,]00?)?(?: ?(?:s|sec|seconds|digits))?")
 _LAST_USED: Final = re.compile("last|letzt|derni[eè]r|ultimo|último")
+_DRIFT: Final = re.compile("-?[0-9]{1,5}")
+_IN_SECONDS: Final = re.compile(r"\bs\b|se[ck]")
+_SURELY_STEPS_MAX: Final = 10  # if no drift in a file is larger, it is not in seconds
 _EIGHT_BYTES: Final = re.compile("(?=[0-9]{16}$)0{8,}[1-9][0-9]+")
 _WITHOUT_DIGITS: Final = re.compile(r"[A-Z]{16,}=*|otpauth://.*")  # one in 28 short base32 secrets has no digit
 _REMARK: Final = re.compile(r"[^\W\d_]{3}.*\s|\s.*[^\W\d_]{3}")
@@ -134,11 +139,13 @@ def read_rows(table: Table, mapping: TokenMapping, token_in: Callable[[Row], Fou
     """Read a mapped table, skipping titles and refusing lost tokens. `token_in` raises ValueError for a wrong row."""
     lost = LostTokens(table, mapping.users_sheet)
     unused = UnusedColumns(table)
+    ignored = IgnoredCells(table)
     skipped = LineList()
     titles = {line for line, _ in titles_of(table)}
     found: list[FoundToken | Problem] = []
     section: dict[str, tuple[str, str]] = {}  # the settings that the last titles mention, and where
     has_tokens = False
+    rows_without_token = 0
     for row in table.rows():
         if len(found) == TOKENS_MAX:
             raise FileRefused(
@@ -154,6 +161,7 @@ def read_rows(table: Table, mapping: TokenMapping, token_in: Callable[[Row], Fou
             raise another_header(row.line)
         elif is_remark(row) if table.header_line else _is_comment(row, is_first=not has_tokens):
             skipped.add(row.line, worded("skipped, since there is no token"))
+            rows_without_token += 1
             if row.line not in titles and not row.all_cells[0].startswith(yubico.LOG_START):
                 lost.add_title(row)
                 mentioned = find_mentioned_settings(" ".join(row.all_cells))
@@ -166,18 +174,33 @@ def read_rows(table: Table, mapping: TokenMapping, token_in: Callable[[Row], Fou
             unused.add(row)
             verdict = None if mapping.ignore_remarks else lost.verdict(row)
             if verdict and (verdict.status is Status.UNUSABLE or not row.cells.get("serial")):
-                found.append(verdict.refusal(row.line))
+                found.append(verdict.refusal(row.line, _read_if_valid(token_in, row)))
                 continue
             try:
                 token = token_in(row)
                 if not mapping.ignore_remarks:
                     _check_mentions(token, row, {**section, **dict(_mentions_in(table, row))}, mapping.defaults)
+                ignored.add(row, token)
                 found.append(replace(token, user="") if verdict else token)
             except ValueError as error:
                 found.append(Problem(row.line, message_of(error)))
-    notes = [*table.notes(mapping.users_sheet), *unused.notes(), *skipped.texts(), *lost.notes()]
+    notes = [*table.notes(mapping.users_sheet), *unused.notes(), *ignored.notes(), *skipped.texts(), *lost.notes()]
     warnings = [worded("%(what)s; check the last row", what=UNFINISHED)] if table.source.is_unfinished else []
-    return TokenFile(table.description, found, notes, warnings, mapping_as_options(table))
+    return TokenFile(
+        table.description,
+        found,
+        notes,
+        warnings,
+        mapping_as_options(ignored.without_unstored_columns()),
+        rows_without_token=rows_without_token,
+    )
+
+
+def _read_if_valid(token_in: Callable[[Row], FoundToken], row: Row) -> FoundToken | None:
+    try:
+        return token_in(row)
+    except ValueError:
+        return None
 
 
 def _mentions_in(table: Table, row: Row) -> Iterator[tuple[str, tuple[str, str]]]:
@@ -233,6 +256,7 @@ class _TokenCells:
     def __init__(self, table: Table, defaults: TokenDefaults, *, is_algorithm_given: bool) -> None:
         self.notes = LineList()
         self._headings = {name: heading.lower() for name, heading in zip(table.columns, table.headings, strict=True)}
+        self._is_last_counter = bool(_LAST_USED.search(self._headings.get("counter", "")))
         self._last_period_s = 0
         rows = [row.cells for row in islice(table.rows(), SAMPLE_ROWS) if isinstance(row, Row)]
         secrets = [cells["secret"] for cells in rows if cells["secret"]]
@@ -245,6 +269,7 @@ class _TokenCells:
         self._expected = [name for name in stated if any(cells.get(name) for cells in rows)]
         numbers = {cells.get("interval_or_event", "") for cells in rows}
         self._has_counters = any(_NUMBER.fullmatch(each) and not _is_usual_period(each) for each in numbers)
+        self._drift_unit = _unit_of_drift(self._headings, [cells.get("drift", "") for cells in rows])
         self._defaults = self._for_short_secrets = defaults
         if is_algorithm_given and any(len(FORMS[self._form](each) or "") >= LONG_SECRET_BYTES for each in secrets):
             self._for_short_secrets = replace(defaults, algorithm="SHA1")  # the option was needed for the long ones
@@ -255,7 +280,7 @@ class _TokenCells:
         is_yubikey = yubico.is_log(row.cells)
         cells = self._convert_units(yubico.cells_of(row.cells) if is_yubikey else row.cells)
         defaults = self._for_short_secrets if len(secret) == SHA1_SECRET_BYTES else self._defaults
-        is_counted = cells.get("counter", "").strip("0")
+        is_counted = cells.get("counter", "").strip("0") or (cells.get("counter") and self._is_last_counter)
         default_type = "hotp" if is_yubikey else "totp" if cells.get("interval") and not is_counted else defaults.type
         kind, algorithm = _type_and_algorithm(
             cells.get("type", ""), cells.get("algorithm", ""), default_type, defaults.algorithm
@@ -301,7 +326,7 @@ class _TokenCells:
         if not (is_timed or counter or number):
             self.notes.add(row.line, NO_COUNTER)
         interval = cells.get("interval") or number or defaults.interval
-        last_step, drift = _last_use(cells)
+        period_s = self._period(interval) if is_timed else 0
         user = cells.get("user", "")
         return FoundToken(
             row.line,
@@ -311,10 +336,12 @@ class _TokenCells:
             TOKEN_TYPE_TOTP if is_timed else TOKEN_TYPE_HOTP,
             algorithm,
             integer("digits", cells.get("digits") or defaults.digits or "6"),
-            self._period(interval) if is_timed else 0,
-            integer("counter", counter or (not is_timed and number) or "0"),
-            last_step if is_timed else None,
-            drift,
+            period_s,
+            self._counter(counter, is_timed=is_timed)
+            if counter
+            else integer("counter", (not is_timed and number) or "0"),
+            _last_step(cells.get("last_step", "")) if is_timed else None,
+            self._drift(cells.get("drift", ""), period_s) if is_timed else 0,
             hardware=True if is_yubikey else None,
         )
 
@@ -351,8 +378,23 @@ class _TokenCells:
             )
         return self._last_period_s
 
+    def _counter(self, cell: str, *, is_timed: bool) -> int:
+        """The counter of the next code, since a used one must not count again; or a time-based token's last step."""
+        number = integer("counter", cell)
+        return number + 1 if self._is_last_counter and not is_timed else number
+
+    def _drift(self, cell: str, period_s: int) -> int:
+        """The drift in time steps. It is 0 if its unit is unknown."""
+        if not (cell and self._drift_unit):
+            return 0
+        if not _DRIFT.fullmatch(cell):
+            raise ValueError(worded("last_step or drift is not a number"))
+        if self._drift_unit == "seconds":
+            return round(int(cell) / (period_s if period_s > 0 else PERIOD_S))
+        return int(cell)
+
     def _convert_units(self, cells: Mapping[str, str]) -> Mapping[str, str]:
-        """Convert the interval to seconds, and the counter to the decimal counter of the next code."""
+        """Convert the interval to seconds, and the counter to a decimal number."""
         converted = {
             name: value
             for column in ("type", "algorithm")
@@ -367,20 +409,26 @@ class _TokenCells:
             if not is_hex and _EIGHT_BYTES.fullmatch(counter) and "dec" not in heading:
                 raise ValueError(worded("its counter may be hexadecimal; add (hex) or (decimal) to the heading"))
             is_hex = is_hex and bool(re.fullmatch("(?:0x)?[0-9A-Fa-f]{1,16}", counter))
-            number = int(counter, 16) if is_hex else integer("counter", counter)
-            converted["counter"] = str(number + bool(_LAST_USED.search(heading)))  # a used code must not count again
+            converted["counter"] = str(int(counter, 16) if is_hex else integer("counter", counter))
         return {**cells, **converted}
 
 
-def _last_use(cells: Mapping[str, str]) -> tuple[int | None, int]:
-    """Return the last time step and the drift. In files without a last step, the drift may be in seconds."""
-    if "last_step" not in cells:
-        return None, 0
-    step = cells["last_step"]
-    drift = cells.get("drift") or "0"
-    if not (re.fullmatch("[0-9]{0,15}", step) and re.fullmatch("-?[0-9]{1,5}", drift)):
+def _last_step(cell: str) -> int | None:
+    """Return the last used time step. django-otp writes -1 for a token that was never used."""
+    if cell in ("", "-1"):
+        return None
+    if not re.fullmatch("[0-9]{1,15}", cell):
         raise ValueError(worded("last_step or drift is not a number"))
-    return int(step) if step else None, int(drift)
+    return int(cell)
+
+
+def _unit_of_drift(headings: Mapping[str, str], cells: Sequence[str]) -> str:
+    """Return "steps", "seconds", or an empty text if neither the headings nor the values show it."""
+    heading = headings.get("drift", "")
+    if _IN_SECONDS.search(heading):
+        return "seconds"
+    are_small = all(_DRIFT.fullmatch(cell) and abs(int(cell)) <= _SURELY_STEPS_MAX for cell in cells if cell)
+    return "steps" if "step" in heading or "last_step" in headings or are_small else ""
 
 
 def _is_usual_period(text: str) -> bool:
