@@ -7,9 +7,10 @@ It needs `pico2wave` and `sox` (Debian: libttspico-utils from non-free, and sox)
 import subprocess
 import sys
 import tempfile
-import tomllib
 from pathlib import Path
 from typing import Final
+
+import tomli
 
 from connectors.languages import list_built_in_files
 from connectors.voice.prompts import FOLDER, RATE_HZ
@@ -33,7 +34,7 @@ def main(tags: list[str]) -> None:
     for tag in tags or folders:
         if tag not in VOICES or tag not in folders:
             sys.exit(f"{tag}: needs languages/{tag}/calls/words.toml, and one of Pico's languages: {', '.join(VOICES)}")
-        for part, words in tomllib.loads((folders[tag] / "words.toml").read_text(encoding="utf-8")).items():
+        for part, words in tomli.loads((folders[tag] / "words.toml").read_text(encoding="utf-8")).items():
             record(words, VOICES[tag], folders[tag] / f"{part}.wav")
 
 

@@ -11,7 +11,7 @@ from typing import Any, Final
 from urllib.parse import quote, unquote
 
 from watchword.text_files import ZERO_WIDTH, UnusableFile, plain, text_of
-from watchword.toml_files import check_bounds, check_escapes, parse_toml
+from watchword.toml_files import check_bounds, check_escapes, find_new_syntax, parse_toml
 
 _LINE_BREAKS: Final = dict.fromkeys(map(ord, "\v\u2028\u2029"), "\n")
 _COMMENT: Final = re.compile(rb"^[ \t]*#[^\r\n]*", re.MULTILINE)
@@ -58,17 +58,23 @@ def stored_toml_of(data: bytes) -> dict[str, Any]:
 
 
 def check_exact(data: bytes) -> None:
-    """Raises UnusableFile if the text, once it is stored, would not mean what TOML says."""
-    try:
-        if as_typed(stored_text_of(data)).encode() == data:
-            return
-        meant = stored_toml_of(data)
-    except UnusableFile:
-        return  # no reader accepts it
+    """Raises UnusableFile if the text, once it is stored, can't be read, or would not mean what TOML says."""
+    meant = stored_toml_of(data)
+    if as_typed(stored_text_of(data)).encode() == data:
+        return
     if parse_toml(text_of(data)) != meant:
         raise UnusableFile(
             "a value has an invisible character, a garbled letter or a link from an email program",
             "correct it or, if it is intended, write such a character as \\uXXXX",
+        )
+
+
+def check_toml_1_0(data: bytes) -> None:
+    """Raises UnusableFile if release 0.11.0 can't read this readable text on Python 3.14."""
+    if found := next(find_new_syntax(as_typed(stored_text_of(data))), None):
+        raise UnusableFile(
+            f"line {found.line} has {found.what}, which a machine with the previous release may be unable to read",
+            f"{found.advice}, or finish the upgrade of all machines first",
         )
 
 

@@ -84,7 +84,6 @@ from cluster.services.members.cluster import ClusterService
 from cluster.services.members.membership import Hosting
 from cluster.services.members.redemption import Redemption
 from cluster.services.problems.calls import SiteWithProblems
-from cluster.services.rules.policies import site_file
 from cluster.services.rules.rules import RulesService
 from cluster.services.server import HEALTH_NAMES, PhoneServicers, build_server
 from cluster.services.sessions.self_service import SelfService
@@ -101,6 +100,7 @@ from cluster.state.core.names import ALL_ADDRESSES
 from cluster.state.core.records import Role
 from cluster.state.members import reads as member_reads
 from cluster.state.members.trials import trial_of
+from cluster.state.site.writing import latest_file
 from datastore.errors import DatastoreError
 from datastore.files import RealFiles
 from watchword.lookups import host_of
@@ -372,7 +372,7 @@ class Node:
         state = self._consensus.state
         if self._automatic_backups is not None:
             return permitted_recipients(state, self._automatic_backups.options.recipients)
-        return permitted_recipients(state, self._options.backups.recipients or recipients_in(site_file(state)))
+        return permitted_recipients(state, self._options.backups.recipients or recipients_in(latest_file(state)))
 
     def _follow_backups(self, options: BackupOptions) -> None:
         """Start, replace or end the archive and the scheduled backups."""

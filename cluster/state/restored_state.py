@@ -54,7 +54,8 @@ from cluster.state.sign_in.records import (
     Failures,
     RecoveryCodes,
 )
-from cluster.state.site.records import MACHINES
+from cluster.state.site import lost_facts
+from cluster.state.site.records import MACHINES, FactsWithOwners
 from cluster.state.tokens.records import COUNTER_MAX, DELETED_TOKENS, TOKENS, USED_CODES, Token, TokenStatus, TokenType
 from cluster.state.tokens.used_codes import UNPROVEN_CODES_MAX, UNPROVEN_STEPS_MAX, merge_records
 from cluster.state.users import deleted_users, ended_by_staff
@@ -106,7 +107,7 @@ class Options:
     - With `failover`, the new cluster fences the former members, and the nodes at `further_peers`.
     - With `sends_notice`, a restore fences those of them that were down at its time.
     - With `trial`, it is only a rehearsal, and forgets the former machines.
-    - `has_directories_apart` is for `migrations.upgrade_records`.
+    - `has_directories_apart` is for `migrations.upgrade_records`, and `lost_facts` for `site.lost_facts`.
     - `has_undone_callers`: the operator has undone some callers' later revocations, which `rejoin` must not repeat.
     - `stopped_ms`: the operator states that no former node has run since then. No data can show that, since an archive
       also ends when the share is lost. `seen_running_ms` is when a former node has answered this machine.
@@ -120,6 +121,7 @@ class Options:
     trial: Trial | None = None
     sends_notice: bool = False
     has_directories_apart: bool = False
+    lost_facts: FactsWithOwners | None = None
     has_undone_callers: bool = False
     stopped_ms: int | None = None
     seen_running_ms: int = 0
@@ -168,8 +170,8 @@ def reincarnate(
     records = (record for name in changed for record in tables[name])
     new_position = Position(position.index, position.term, converter.now_ms, running)
     restored = state.copy(new_position, changed, records)
-    if state.identity.command_version < RaiseWithMigration.SINCE:
-        restored, converter.closed.migrated = _migrate(restored, options)
+    if state.identity.command_version < RaiseWithMigration.SINCE or options.lost_facts is not None:
+        restored, converter.closed.migrated = _migrate(restored, state.identity.command_version, options)
     if state.identity.command_version < features.ENDED_BY_STAFF:
         draft = restored.begin_draft()
         ended_by_staff.note_earlier_records(draft)
@@ -177,12 +179,16 @@ def reincarnate(
     return restored, converter.closed
 
 
-def _migrate(restored: State, options: Options) -> tuple[State, tuple[str, ...]]:
+def _migrate(restored: State, former_version: int, options: Options) -> tuple[State, tuple[str, ...]]:
     """Apply the migration of a version's rise. Its changes become events together with the restore itself."""
     draft = restored.begin_draft()
-    changes = migrations.upgrade_records(
-        draft, restored.position.stamp_ms, has_directories_apart=options.has_directories_apart
-    )
+    changes: tuple[str, ...] = ()
+    if former_version < RaiseWithMigration.SINCE:
+        changes += migrations.upgrade_records(
+            draft, restored.position.stamp_ms, has_directories_apart=options.has_directories_apart
+        )
+    if options.lost_facts is not None:
+        changes += tuple(lost_facts.restore_lost(draft, options.lost_facts))
     key = origins.key_of(restored.identity.incarnation_counter)
     origin = draft.read(ORIGINS, key)
     assert origin is not None, "the restore has just written it"

@@ -278,6 +278,7 @@ PROBLEMS: Final[Mapping[str, Plain]] = {
         said("The recovery from a break-in is not finished."),
         said("Still to do: %(text)s. Run “watchword break-in status”."),
     ),
+    "site_file_not_in_force": Plain(said("The stored site file is not fully in force.")),
     "destination_unconfirmed": Plain(
         said("Nothing is sent to the destination in [%(subject)s] until you confirm it."),
         said("If it is yours, set “confirmed = true” in that table with “watchword site edit”."),

@@ -12,7 +12,7 @@ _COME_AND_GO = f"{_RENEWAL}names_come_and_go_and_the_nodes_own_stay"
 # The name, the function with the text to replace, the test, and its complaint.
 _ROWS = (
     (
-        ("reach_a_trial", node_names.file_with_names, " and trial_of(state) is None", ""),
+        ("reach_a_trial", node_names.file_with_names, "trial_of(state) is None", "True"),
         "node/test_restoration.py::test_the_first_certificate_has_the_site_files_names_except_in_a_trial",
         "the site's names",
     ),

@@ -1,19 +1,24 @@
 """Mutants for the site's revisions, secrets and machines, in the state and in the service."""
 
+from cluster.node.consensus import versions as rises
+from cluster.node.restore import restored_node
 from cluster.services.core import gate
 from cluster.services.core.state_gateway import StateGateway
-from cluster.services.site import agents, stated_options
+from cluster.services.problems import unread_file
+from cluster.services.site import agents, stated_options, stored_file
 from cluster.services.site import site as site_service
 from cluster.state.clients import certificates, leases
 from cluster.state.core import parts
 from cluster.state.core.names import CertificateIdentity
-from cluster.state.site import applications, contents, machines, revisions
+from cluster.state.members import versions
+from cluster.state.site import applications, contents, lost_facts, machines, revisions
 from cluster.state.site.records import MACHINES, NEEDS, Secret
 from tests.mutants.credentials import editing
 from tests.mutants.directory import _of
 from tests.mutants.mutant import Mutant, Scenario, Simulation, Test
 from tests.raft.remedies import nothing, replacing
-from tools.site import changes
+from tools.site import changes, unfinished_upgrade
+from watchword import toml_files
 
 KEPT = "no change to the site is lost"
 LIMITED = "the site has limits"
@@ -343,3 +348,37 @@ SITE = (
         ("write_a_table_without_password", applications._table, 'application.kind == "radius"', "False", _STORED),
     ),
 )
+
+READ = "a site file that can't be read is never an empty one"
+_READ = "site/test_unreadable_files.py::test_"
+_UNREAD = "a machine can't read"
+_LET_IN = "outside the permitted groups"
+_RETURN = f"{_READ}the_facts_of_a_file_that_was_taken_for_empty_return"
+
+# fmt: off
+SITE += (
+    *_of(READ, f"{_READ}a_node_refuses_a_file_that_it_cannot_read",
+         ("store_an_unreadable_file", site_service._packed_facts,
+          'problem = f"must be exact TOML, but {error}"', 'return b""', _UNREAD)),
+    *_of(READ, f"{_READ}a_node_takes_toml_1_1_only_after_the_upgrade",
+         ("store_toml_1_1_in_an_upgrade", stored_file.check_read_by_all,
+          "upgrades.oldest_in_use(reads) is None", "True", _UNREAD)),
+    *_of(READ, f"{_READ}the_command_sends_no_toml_1_1_to_a_node_of_the_previous_release",
+         ("send_toml_1_1_in_an_upgrade", unfinished_upgrade.check_read_by_all,
+          "check_toml_1_0(file)", "pass", _UNREAD)),
+    *_of(READ, f"{_READ}a_backslash_before_an_e_is_explained",
+         ("take_the_escape_e", toml_files.toml_of, "found.what == ESCAPE_E", "False", "DID NOT RAISE")),
+    *_of(READ, f"{_RETURN}[rise]",
+         ("rise_without_lost_groups", rises.find_due_version_rise, "may_lack_facts(state, version)", "False", _LET_IN),
+         ("let_lost_groups_wait", lost_facts.restore_lost,
+          "Permission(groups, groups)", "Permission(groups)", _LET_IN)),
+    *_of(READ, f"{_RETURN}[restore]",
+         ("restore_without_lost_groups", restored_node.begin_incarnation,
+          "find_lost_facts(recovered.state)", "None", _LET_IN)),
+    *_of(READ, f"{_READ}the_rise_brings_back_no_groups_of_a_file_that_was_replaced_meanwhile",
+         ("rise_with_outdated_groups", versions.raise_version,
+          "command.revision != revisions.head_of(transaction).revision", "False", "groups have returned")),
+    *_of(READ, f"{_READ}status_names_dropped_groups_until_the_file_is_stored_again",
+         ("hide_lost_groups", unread_file.find_problems, "lost and lost.permitted", "False", "open door")),
+)
+# fmt: on

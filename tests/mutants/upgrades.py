@@ -21,7 +21,7 @@ MUTANTS = (
           _UNSAFE)),
     *_of("an upgrade keeps nobody out",
          f"{_STATE}passwords_by_name_stays_only_if_another_directory_checks_the_passwords",
-         ("upgrade-apart-ignored", versions.find_due_version_rise, "has_directories_apart(latest_file(state))", "False",
+         ("upgrade-apart-ignored", versions.find_due_version_rise, "has_directories_apart(site_file(state))", "False",
           "locked out")),
     *_of("an old cluster signs nobody in", "services/test_old_versions.py::test_only_an_operators_way_out_is_answered",
          ("upgrade-old-serves", refusals.refuse_unserved, "method not in _AT_ANY_VERSION", "False", "was answered")),

@@ -10,7 +10,7 @@ from tests.support.client.fake_cluster import FakeCluster
 from tests.support.packaging.environments import ROOT, Environment, repository, run, source_distribution, wheel
 from watchword.v1 import authentication_pb2, authentication_pb2_grpc
 
-REQUIRED = ("cryptography", "googleapis-common-protos", "grpcio", "h2", "protobuf", "webencodings")
+REQUIRED = ("cryptography", "googleapis-common-protos", "grpcio", "h2", "protobuf", "tomli", "webencodings")
 
 SIGN_IN = """
 import sys

@@ -18,6 +18,7 @@ from cluster.raft.messages import Group
 from cluster.services.break_in import remaining
 from cluster.services.core.slices import run_at_once
 from cluster.services.site.file_facts import tables_in
+from cluster.services.site.stored_file import site_file
 from cluster.state.api_keys.commands import AddApiKey, RevokeApiKey
 from cluster.state.apply import State
 from cluster.state.break_in import commands as break_in
@@ -59,7 +60,6 @@ from tests.support.datastore.folder_reader import FolderReader
 from tests.support.state.fixtures import hotp
 from tests.support.state.site import needs_of
 from tools.output import Output
-from tools.restore.addresses import site_file_of
 from tools.restore.break_in import make_new_keys
 from tools.restore.offsite_fetcher import RecoveryTarget
 from tools.restore.preparation import Purpose, prepare
@@ -139,7 +139,7 @@ class BrokenSite(AgingSite):
         self.attempt(BlockUser("suspect", 7 * DAY, "fraud"))
 
     def add_recipient(self, key):
-        named = tables_in(site_file_of(self.state)).get("backups", {}).get("recipients", [])
+        named = tables_in(site_file(self.state)).get("backups", {}).get("recipients", [])
         self.configured.append(text := recipient_text(key.recipient))
         file = tomli_w.dumps({"backups": {"directory": str(self.share), "recipients": [*named, text]}}).encode()
         needs = needs_of("applications.vpn.secret", radius=["vpn"])

@@ -10,6 +10,7 @@ from msgspec import msgpack
 from cluster.node.configuration.options import BackupOptions, load_configuration
 from cluster.node.restore.revocations.model import Kind
 from cluster.node.storage.replay import Until
+from cluster.services.site.stored_file import site_file
 from cluster.state.clients.commands import AcquireLease, RevokeClient
 from cluster.state.clients.reads import issuing_key, operators
 from cluster.state.core.parts import content_of
@@ -51,7 +52,6 @@ from tests.recovery.revoking_site import OPERATOR, SCRIPT, STAFF_MEMBERS, YEAR_S
 from tools.main import run
 from tools.output import Output
 from tools.restore import later_histories, revocation_counts, revocation_question
-from tools.restore.addresses import site_file_of
 from tools.restore.offsite_fetcher import RecoveryTarget
 from tools.restore.preparation import Purpose, prepare
 from tools.restore.request import RestoreRequest
@@ -347,7 +347,7 @@ def test_later_rules_and_permitted_groups_bring_their_directory_groups(site):
     assert members == {"old": ["zoe"], "new": ["zack"], "staff": ["zoe"]}
     assert [rule.name for rule in site.state.access_rules.rules] == ["old", "new"]
     assert permitted.permission_of(site.state, "vpn").active == ("directory:staff",)
-    assert b'permitted_groups = ["directory:staff"]' in site_file_of(site.state)
+    assert b'permitted_groups = ["directory:staff"]' in site_file(site.state)
     assert ("ldap", "directory_groups_changed", "zoe") in callers_of(report["kept_revocations"])
     assert not report["warnings"]
 

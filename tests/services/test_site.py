@@ -45,18 +45,18 @@ async def site(tmp_path: Path) -> AsyncIterator[Site]:
 
 async def test_operators_read_the_history_and_are_told_of_conflicts(site: Site) -> None:
     operator = site.operator
-    assert await operator.activate_site(b"second", NEEDED, 1) == 2
-    assert await reason(operator.activate_site(b"other", NEEDED, 1)) == "SITE_CHANGED"
+    assert await operator.activate_site(b"# second", NEEDED, 1) == 2
+    assert await reason(operator.activate_site(b"# other", NEEDED, 1)) == "SITE_CHANGED"
     assert await reason(operator.set_secret("vpn", b"other", 0)) == "SECRET_CHANGED"
-    assert await reason(operator.activate_site(b"x", needs_of("dc2", mail=["bind"]), 2)) == "SECRET_HAS_OTHER_USE"
-    assert await reason(operator.activate_site(b"x", needs_of(mail=["unknown"]), 2)) == "SECRET_MISSING"
-    assert await reason(operator.activate_site(b"x", b"{}", 2)) == "INVALID_FIELD"
+    assert await reason(operator.activate_site(b"#", needs_of("dc2", mail=["bind"]), 2)) == "SECRET_HAS_OTHER_USE"
+    assert await reason(operator.activate_site(b"#", needs_of(mail=["unknown"]), 2)) == "SECRET_MISSING"
+    assert await reason(operator.activate_site(b"#", b"{}", 2)) == "INVALID_FIELD"
     assert await reason(operator.remove_secret("vpn")) == "SECRET_IN_USE"
     assert await reason(operator.remove_secret("unknown")) == "NO_SUCH_SECRET"
     assert await reason(operator.remove_machine("unknown")) == "NO_SUCH_MACHINE"
     assert await reason(operator.get_site(3)) == "NO_SUCH_REVISION"
     present = await operator.get_site()
-    assert (present.revision, present.file, (await operator.get_site(1)).file) == (2, b"second", b"# site")
+    assert (present.revision, present.file, (await operator.get_site(1)).file) == (2, b"# second", b"# site")
     assert [(each.number, each.by) for each in present.history] == [(1, "client/operator"), (2, "client/operator")]
 
 
@@ -88,7 +88,7 @@ async def test_a_large_delivery_comes_in_pages(site: Site) -> None:
     values = {f"file-{number}": random.randbytes(size) for number, size in enumerate(sizes)}
     for name, value in values.items():
         await site.operator.set_secret(name, value, 0)
-    file = random.randbytes(CONTENT_BYTES_MAX)
+    file = b"# " + random.randbytes(CONTENT_BYTES_MAX // 2 - 1).hex().encode()
     await site.operator.activate_site(file, needs_of(calls=list(values)), 1)
     assert (await site.operator.get_site()).file == file
     delivery = await site.client(await site.machine("one")).deliver_site()

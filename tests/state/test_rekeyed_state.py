@@ -10,6 +10,7 @@ from cluster.services.break_in import remaining
 from cluster.services.core.slices import run_at_once
 from cluster.services.problems.destinations import warn_of_unconfirmed
 from cluster.services.site.file_facts import facts_of
+from cluster.services.site.stored_file import site_file
 from cluster.state.api_keys.records import API_KEYS
 from cluster.state.app.records import APP_DEVICES
 from cluster.state.apply import State
@@ -183,8 +184,9 @@ def test_a_broken_site_file_does_not_prevent_the_restore(file):
     site = Site()
     site.activate(file or b"#")
     assert [*rekeyed(site).files().values()] == [file or b"#"]
-    assert break_in_report.lines_of(break_in_report.report_of(site.state, file, site.now_ms))
-    assert addresses.list_address_changes(file, "node:7400")
+    in_force = site_file(site.state)
+    assert break_in_report.lines_of(break_in_report.report_of(site.state, in_force, site.now_ms))
+    assert addresses.list_address_changes(in_force, "node:7400")
 
 
 def test_no_machine_client_or_api_key_has_a_role(site):
@@ -216,9 +218,7 @@ def test_users_keep_their_permanent_ids_and_devices():
 def test_the_report_lists_every_secret_that_stays(site):
     site.add_machine("dmz-1", "radius")
     site.set_secret("spare", b"x")
-    report = break_in_report.report_of(
-        site.state, break_in.clean_site_file(addresses.site_file_of(site.state)), site.now_ms
-    )
+    report = break_in_report.report_of(site.state, break_in.clean_site_file(site_file(site.state)), site.now_ms)
     by_kind = {kind: {each.name for each in report.secrets if each.kind == kind} for kind in ("application", "file")}
     assert by_kind == {
         "application": {"vpn", "wiki", "adfs"},

@@ -4,11 +4,11 @@ import contextlib
 import os
 import shutil
 import stat
-import tomllib
 from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Final
 
+import tomli
 import tomli_w
 
 from agent.directory import IN_MEMORY, OPTIONS_FILE, file_system_of
@@ -107,7 +107,7 @@ def follow_environment(layout: Layout) -> None:
 
 def _update(file: Path, options: Mapping[str, object], defaults: Mapping[str, object]) -> None:
     try:
-        before = tomllib.loads(file.read_text()) if file.exists() else {}
+        before = tomli.loads(file.read_text()) if file.exists() else {}
     except ValueError:
         return  # the program that reads the file says what is wrong with it
     if (after := {**defaults, **before, **options}) != before:

@@ -6,12 +6,12 @@ from typing import Any, Final
 from cluster.node.restore.state_copy import RecoveredState
 from cluster.services.problems.site import DRILL_LACKS_MEMORY
 from cluster.services.site.file_facts import applications_in
+from cluster.services.site.stored_file import site_file
 from cluster.state.site.commands import DRILL_TEXT_BYTES_MAX
 from cluster.state.tokens.records import TOKENS
 from cluster.state.users.records import USERS
 from tools.drill.steps import DrillFailure, Steps
 from tools.restore import memory
-from tools.restore.addresses import site_file_of
 from tools.times import duration, moment
 from watchword.plurals import counted
 from watchword.v1 import site_pb2
@@ -42,7 +42,7 @@ class TestedData:
         counts = {
             "users": state.count(USERS),
             "tokens": state.count(TOKENS),
-            "applications": len(applications_in(site_file_of(state))),
+            "applications": len(applications_in(site_file(state))),
         }
         identity = recovered.identity
         return cls(identity.cluster_id, identity.incarnation_counter, backup, state.position.index, counts)

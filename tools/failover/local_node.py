@@ -8,11 +8,12 @@ Searches go on reading the audit trail in that directory.
 import contextlib
 import re
 import shutil
-import tomllib
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
+
+import tomli
 
 from agent.directory import profile_path
 from agent.enrollment import CLIENT
@@ -173,7 +174,7 @@ class LocalNode:
         if not (self.new_files / PROFILE_FILE).exists():
             return
         files = RealFiles()
-        profile = tomllib.loads((self.new_files / PROFILE_FILE).read_text())
+        profile = tomli.loads((self.new_files / PROFILE_FILE).read_text())
         for name in (profile["certificate_file"], profile["key_file"], PROFILE_FILE):
             if (self.new_files / name).exists():
                 if (self.node.directory / name).exists():

@@ -1,12 +1,12 @@
 """docs/site-reference.md: the tables of the site file, and the options of agent.toml."""
 
-import tomllib
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
 import msgspec
+import tomli
 from msgspec import NODEFAULT, Struct, inspect
 
 from cluster.state.site.declarations import SERVICE_OF, SERVICES
@@ -52,7 +52,7 @@ PROMPT_PREFIX: Final = "prompts."
 PROMPT_TYPE: Final = "text, up to 200 characters"  # A prompt of another type stays in its own table.
 # The schema has defaults for these only for the sake of stored tables. See cluster/services/site/stated_options.py.
 STATED_IN_NEW_TABLES: Final = frozenset({"applications.radius.password"})
-MEANINGS: Final[dict[str, dict[str, str]]] = tomllib.loads(
+MEANINGS: Final[dict[str, dict[str, str]]] = tomli.loads(
     Path(__file__).with_name("site_options.toml").read_text(encoding="utf-8")
 )
 

@@ -10,8 +10,8 @@ from msgspec.structs import asdict
 
 from cluster.services.errors import CallError
 from cluster.services.rules.current_file import with_names
-from cluster.services.rules.policies import site_file
 from cluster.services.site import permitted_groups
+from cluster.services.site.stored_file import site_file
 from cluster.state.apply import State
 from cluster.state.core.parts import content_of
 from cluster.state.core.sourced_groups import SourcedGroup

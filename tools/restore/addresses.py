@@ -11,9 +11,6 @@ from urllib.parse import urlsplit
 
 from cluster.services.site.file_facts import applications_in, tables_in, web_facts_in
 from cluster.services.site.node_names import site_names_in
-from cluster.state.apply import State
-from cluster.state.site import revisions
-from cluster.state.site.writing import present_file
 from watchword.errors import one_line
 
 NAMES_SHOWN_MAX: Final = 10
@@ -22,12 +19,6 @@ _ALLOW_NEW_ADDRESSES: Final = (
     " the directory, the mail server and your providers. `watchword site check` tries these connections."
 )
 _PROTOCOL_BY_KIND: Final = {"radius": "RADIUS", "ldap": "LDAP"}
-
-
-def site_file_of(state: State) -> bytes:
-    """Return the present revision of the site file. It is empty if the cluster has none."""
-    revision = revisions.head_of(state).revision
-    return present_file(state, revision) if revision else b""
 
 
 def list_address_changes(

@@ -17,6 +17,7 @@ import msgspec
 from agent.machine.host import Host, set_aside
 from cluster.node.certificates.x509 import make_issuing, make_root
 from cluster.services.site.secret_values import generated_value
+from cluster.services.site.stored_file import site_file
 from cluster.state.apply import State
 from cluster.state.clients.records import IssuingKey
 from cluster.state.core.records import REQUEST_KEY_BYTES
@@ -25,7 +26,6 @@ from datastore.private_files import replace_file
 from frontends.site.cleaning import clean_site_file
 from tools.install import kits
 from tools.restore import break_in_report
-from tools.restore.addresses import site_file_of
 from tools.restore.break_in_report import BreakInReport
 from tools.site import changes
 from watchword.errors import FailedPrecondition, InvalidArgument
@@ -53,7 +53,7 @@ def _report_file(host: Host) -> Path:
 
 def keep_report(host: Host, state: State, now_ms: int) -> None:
     """Store what the operator must know about `state`. The new node no longer has all of it."""
-    report = break_in_report.report_of(state, clean_site_file(site_file_of(state)), now_ms)
+    report = break_in_report.report_of(state, clean_site_file(site_file(state)), now_ms)
     replace_file(_report_file(host), msgspec.json.encode(report))
 
 

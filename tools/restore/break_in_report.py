@@ -9,6 +9,7 @@ from typing import Final
 from msgspec import Struct
 
 from cluster.services.site.file_facts import facts_of, find_unconfirmed, tables_in, texts_of
+from cluster.services.site.stored_file import site_file
 from cluster.state.api_keys.records import API_KEYS
 from cluster.state.app.records import STORE_APP_KEY
 from cluster.state.apply import State
@@ -21,7 +22,6 @@ from cluster.state.site.declarations import services_at
 from cluster.state.site.records import GENERATED, MACHINES, SECRETS, saml_key_of
 from cluster.state.staff.records import STAFF
 from tools.install.kits import CLIENT_PREFIX
-from tools.restore.addresses import site_file_of
 from tools.restore.report_form import Task
 from watchword.errors import one_line
 
@@ -85,7 +85,7 @@ class BreakInReport(Struct, frozen=True):
 def report_of(state: State, cleaned_file: bytes, now_ms: int) -> BreakInReport:
     """Build the report from the backup's state, and from the site file that the restored cluster gets."""
     all_services = services_at(state.identity.command_version)
-    backups = tables_in(site_file_of(state)).get("backups")
+    backups = tables_in(site_file(state)).get("backups")
     applications = {saml_key_of(application): application for application in saml_keys.applications(state)}
     return BreakInReport(
         removed_machines=[

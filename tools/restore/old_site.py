@@ -26,6 +26,7 @@ from cluster.node.certificates.own_credentials import issue_node_credentials
 from cluster.node.certificates.tls_files import node_of_certificate
 from cluster.node.clock import system_wall_ms
 from cluster.node.restore.archive_source import ARCHIVE
+from cluster.services.site.stored_file import site_file
 from cluster.state.clients.reads import issuing_key
 from cluster.state.core.names import parse_address
 from cluster.state.members import reads as member_reads
@@ -33,7 +34,6 @@ from datastore.backups.files import BackupFiles
 from datastore.errors import DatastoreError
 from datastore.header import header_of
 from tools.install import kit_offsite, kits
-from tools.restore.addresses import site_file_of
 from tools.restore.offsite_fetcher import FetchResult, is_of_cluster
 from tools.restore.preparation import PreparedRestore
 from tools.restore.restore_keys import RestoreKeys
@@ -138,7 +138,7 @@ def check_stopped(
     if watch.added:
         raise _still_running_error(f"it has just written {watch.added}", has_quorum=True)
     # In another namespace, neither the names nor the folder lead to the old site.
-    looks_off_site = source is None or (host.container and "offsite" in backups_table(site_file_of(recovered.state)))
+    looks_off_site = source is None or (host.container and "offsite" in backups_table(site_file(recovered.state)))
     offsite = _check_offsite(keys, host, prepared.fetched) if looks_off_site else ""
     return OldSiteCheck(addresses, folder if watch.is_listed else None, offsite)
 

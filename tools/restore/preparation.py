@@ -22,6 +22,7 @@ from cluster.node.restore.revocations.model import Kind, Revocation
 from cluster.node.restore.source import BACKUP, NODE, recover_source
 from cluster.node.restore.state_copy import RecoveredState, StateCopy
 from cluster.node.storage.replay import EVERYTHING, Until
+from cluster.services.site.stored_file import site_file
 from cluster.state.apply import State
 from cluster.state.clients import reads as client_reads
 from cluster.state.clients.records import ROLES
@@ -37,7 +38,6 @@ from tools.long_work import exit_if_stalled
 from tools.output import Output
 from tools.progress import Progress
 from tools.restore import from_offsite, memory, recovery_key_files, site_folder
-from tools.restore.addresses import site_file_of
 from tools.restore.continuation import check_records, make_contradiction_error
 from tools.restore.later_histories import LaterFindings, gather_later_findings
 from tools.restore.offsite_fetcher import FetchResult, RecoveryTarget, trusted_keys
@@ -314,7 +314,7 @@ def _warn_of_old_recovery_point(
     is_limited = wanted.stored_before_ms is not None or recovered.kind == BACKUP
     if wanted.until.index is not None or (at_ms is None and is_limited):
         return
-    schedule_s = site_folder.backups_table(site_file_of(recovered.state)).get("schedule_s")
+    schedule_s = site_folder.backups_table(site_file(recovered.state)).get("schedule_s")
     interval_ms = 1000 * (schedule_s if isinstance(schedule_s, int) else BackupOptions().schedule_s)
     target_ms = now_ms if at_ms is None else min(at_ms, now_ms)
     age_ms = target_ms - recovered.state.position.stamp_ms

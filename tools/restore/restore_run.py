@@ -17,6 +17,7 @@ from cluster.node.restore.checks import check_directory_is_free
 from cluster.node.restore.plan import RestorePlan
 from cluster.node.restore.restored_node import KEK_FILE
 from cluster.node.restore.state_copy import RecoveredState
+from cluster.services.site.stored_file import site_file
 from cluster.state.clients.reads import issuing_key
 from cluster.state.members import reads as member_reads
 from datastore.errors import DatastoreError, NewerFormat, UnusableKey, WrongKey
@@ -198,9 +199,7 @@ def _restore_into_directory(session: Session, arguments: RestoreArguments) -> in
     with _write_key_with_rollback(kek, arguments.write_kek):
         steps.write_node(plan, restoration, session.output, now_ms)
     trails = copy_audit_trails(directory, arguments.source, restoration.state)
-    document["address_changes"] = addresses.list_address_changes(
-        addresses.site_file_of(restoration.state), str(node.client)
-    )
+    document["address_changes"] = addresses.list_address_changes(site_file(restoration.state), str(node.client))
     file = write_details(directory, document, document["address_changes"], session.output)
     hand_over(directory, directory.parent)
     session.output.answer(document)

@@ -1,7 +1,6 @@
 """The JSON document of a restore or a failover. `statements` derives the text for people from it."""
 
 from collections.abc import Sequence
-from contextlib import suppress
 from typing import Any
 
 from cluster.node.bootstrap import CONFIGURATION_FILE
@@ -10,13 +9,13 @@ from cluster.node.restore.plan import RestorePlan
 from cluster.node.restore.restored_node import KEK_FILE, PROFILE_FILE, Restoration
 from cluster.node.restore.revocations.choice import Choice
 from cluster.node.restore.state_copy import RecoveredState
+from cluster.services.site.file_facts import applications_in
+from cluster.services.site.stored_file import site_file
 from cluster.state.apply import State
 from cluster.state.clients import reads as client_reads
 from cluster.state.clients.reads import operators
 from cluster.state.tokens.records import TOKENS
 from cluster.state.users import reads as user_reads
-from frontends.site import reading
-from tools.restore.addresses import site_file_of
 from tools.restore.differences import RevocationIndex, UndoneChange
 from tools.restore.later_histories import HistoryEnd
 from tools.restore.revocation_counts import rows_of
@@ -93,10 +92,7 @@ def count_seconds_until(totp_from_ms: int, now_ms: int) -> int | None:
 
 
 def _count_records(state: State) -> dict[str, int]:
-    applications = {}
-    with suppress(reading.SiteError):  # an intruder may have stored any site file
-        applications = reading.parse_site_file(site_file_of(state)).get("applications", {})
-    count = len(applications) if isinstance(applications, dict) else 0
+    count = len(applications_in(site_file(state)))
     return {"users": user_reads.user_count(state), "tokens": state.count(TOKENS), "applications": count}
 
 

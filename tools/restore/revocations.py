@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any, Final
 
-from cluster.services.rules.policies import site_file
 from cluster.services.site.file_facts import tables_in
+from cluster.services.site.stored_file import site_file
 from cluster.state.api_keys.records import API_KEYS
 from cluster.state.apply import State
 from cluster.state.clients.records import ROLES
@@ -344,11 +344,8 @@ def _compare_access(sides: _Sides) -> Iterator[Revocation]:
 
 
 def _site_files_differ(one: bytes, other: bytes) -> bool:
-    """Whether two site files differ in more than their layout. One that can't be parsed is compared byte by byte."""
-    if one == other:
-        return False
-    tables = tables_in(one)
-    return not tables or tables != tables_in(other)
+    """Whether two site files differ in more than their layout."""
+    return one != other and tables_in(one) != tables_in(other)
 
 
 def _latest_site_revision(state: State) -> Revision | None:

@@ -4,11 +4,11 @@ from pathlib import Path
 from typing import Any
 
 from cluster.services.site.file_facts import tables_in
+from cluster.services.site.stored_file import is_readable, site_file
 from cluster.state.apply import State
 from cluster.state.core.parts import content_of
 from cluster.state.members.records import BACKUP_FOLDERS
 from cluster.state.site.records import REVISIONS
-from tools.restore.addresses import site_file_of
 
 
 def backups_table(file: bytes) -> dict[str, Any]:
@@ -18,13 +18,14 @@ def backups_table(file: bytes) -> dict[str, Any]:
 
 
 def backup_folder_of(state: State) -> Path | None:
-    return _folder_in(site_file_of(state))
+    return _folder_in(site_file(state))
 
 
 def former_folders(state: State) -> list[Path]:
     """List the folders of all kept revisions, newest first. A site that was taken back in time has used them."""
     revisions = filter(None, (state.read(REVISIONS, key) for key in reversed(state.keys(REVISIONS))))
-    return [*filter(None, (_folder_in(content_of(state, revision.parts)) for revision in revisions))]
+    files = (content_of(state, revision.parts) for revision in revisions)
+    return [*filter(None, map(_folder_in, filter(is_readable, files)))]  # no machine has taken the others
 
 
 def reported_folders(state: State) -> list[Path]:

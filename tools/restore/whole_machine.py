@@ -15,6 +15,7 @@ from agent.machine.ownership import hand_over
 from cluster.node.clock import system_wall_ms
 from cluster.node.configuration.options import load_configuration
 from cluster.node.restore.plan import RestorePlan
+from cluster.services.site import stored_file
 from cluster.state.core.names import Address
 from datastore.keys import key_text, new_kek
 from datastore.private_files import replace_file
@@ -202,7 +203,7 @@ def _write_restored_node(host: Host, arguments: RestoreArguments, session: Sessi
         break_in.keep_report(host, recovered.state, now_ms)
     sealing.store(host, key_text(plan.kek).encode())
     steps.write_node(plan, restoration, output, now_ms)
-    site_file = addresses.site_file_of(restoration.state)
+    site_file = stored_file.site_file(restoration.state)
     address_changes = addresses.list_address_changes(site_file, str(plan.node.client), host.is_in_subnet)
     write_details(host.node, document, address_changes, output)
     if arguments.after_break_in:

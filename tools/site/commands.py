@@ -193,8 +193,9 @@ async def _wait_for_machines(client: InternalClient, output: Output, *, is_rever
 def _show(diff: list[str], present: bytes, text: str, output: Output) -> list[str]:
     """Show the differences and the changed destinations, and return those."""
     from cluster.services.site.file_facts import facts_of
+    from cluster.services.site.stored_file import is_readable
 
-    facts = facts_of(present, text.encode())
+    facts = facts_of(present if is_readable(present) else b"", text.encode())
     destinations = [*(f"-{each}" for each in facts.removed), *(f"+{each}" for each in facts.added)]
     if not output.as_json:
         output.answer({}, *(f" {line}" for line in diff))

@@ -9,12 +9,13 @@ from contextlib import suppress
 from functools import lru_cache
 
 from cluster.services import limits
-from cluster.services.rules.policies import site_file
 from cluster.services.site.file_facts import tables_in, texts_of
+from cluster.services.site.stored_file import is_readable
 from cluster.state.apply import State
 from cluster.state.break_in import new_keys
 from cluster.state.break_in.records import BREAK_IN
 from cluster.state.core.store import SINGLE
+from cluster.state.site.writing import latest_file
 from datastore.errors import UnusableKey
 from datastore.recipients import parse_recipient
 
@@ -26,7 +27,7 @@ def permitted_recipients(state: State, configured: Sequence[str]) -> Sequence[st
     break_in = state.read(BREAK_IN, SINGLE)
     if break_in is None or not break_in.limits_recipients:
         return configured
-    named = recipients_in(site_file(state))
+    named = recipients_in(latest_file(state))
     return [each for each in configured if each in named]
 
 
@@ -42,7 +43,12 @@ def describe_ignored(state: State, configured: Sequence[str]) -> str | None:
 
 @lru_cache(maxsize=1)
 def recipients_in(file: bytes) -> Sequence[str]:
-    """The site's recipients. If they are invalid, no machine has taken the file, and backups go on without them."""
+    """The site's recipients. If they are invalid, no machine has taken the file, and backups go on without them.
+
+    An earlier revision never takes the place of an unreadable file here, since it may name a thief's recipient.
+    """
+    if not is_readable(file):
+        return []
     table = tables_in(file).get("backups")
     named = texts_of(table, "recipients") if isinstance(table, dict) else ()
     with suppress(UnusableKey):

@@ -14,15 +14,22 @@ from cluster.node.consensus.node_commands import NodeCommands
 from cluster.node.consensus.proposer import Unavailable
 from cluster.raft.status import EngineStatus
 from cluster.services.site.file_facts import has_directories_apart
+from cluster.services.site.stored_file import find_lost_facts, site_file
 from cluster.state.apply import State
 from cluster.state.core.commands import Command
 from cluster.state.core.results import Code, Result
 from cluster.state.members import locations
 from cluster.state.members import reads as member_reads
-from cluster.state.members.commands import RaiseVersion, RaiseWithMigration, ReportMember, SetLocation
+from cluster.state.members.commands import (
+    RaiseVersion,
+    RaiseWithLostFacts,
+    RaiseWithMigration,
+    ReportMember,
+    SetLocation,
+)
 from cluster.state.members.records import MemberReport
-from cluster.state.members.versions import common_version, is_served, needs_migration
-from cluster.state.site.writing import latest_file
+from cluster.state.members.versions import common_version, is_served, may_lack_facts, needs_migration
+from cluster.state.site.revisions import head_of
 
 INTERVAL_S: Final = 0.2
 RETRY_S: Final = 1.0
@@ -52,8 +59,10 @@ def find_due_version_rise(state: State) -> RaiseVersion | None:
     version = min(common_version(state), state.vocabulary.version)
     if version <= state.identity.command_version or state.settings.version_rise_held:
         return None
+    if may_lack_facts(state, version) and (lost := find_lost_facts(state)):
+        return RaiseWithLostFacts(version, has_directories_apart(site_file(state)), head_of(state).revision, lost)
     if needs_migration(state, version):
-        return RaiseWithMigration(version, has_directories_apart(latest_file(state)))
+        return RaiseWithMigration(version, has_directories_apart(site_file(state)))
     # Below that, the migration does what the earlier releases did at their own rises.
     return RaiseVersion(version) if is_served(state) else None
 

@@ -15,6 +15,7 @@ from msgspec.structs import asdict, replace
 from cluster.services.audit.event_source import PSEUDONYM_MARK, USERS_FIELD, Change
 from cluster.services.rules import rule_file
 from cluster.services.site.file_facts import applications_in
+from cluster.services.site.stored_file import is_readable
 from cluster.state.core.results import Event, ValuesEvent
 from cluster.state.rules.differences import options_of
 from cluster.state.rules.records import DELETED, REMEMBER, UNENROLLED, Rule
@@ -86,7 +87,9 @@ def _add_applications(expanded: list[EventWithChanges], position: int, event: Va
     for place, (_, other, _) in enumerate(expanded):
         if other.kind in _IN_CONSOLE and (other.client, other.request_id) == (event.client, event.request_id):
             earlier[getattr(other, "subject", "")] = place
-    old = applications_in(event.before)
+    if not is_readable(event.after):  # Stored by 0.11.0; no machine has taken that file
+        return
+    old = applications_in(event.before) if is_readable(event.before) else {}  # then all applications are named
     new = applications_in(event.after)
     for name in sorted(old.keys() | new.keys())[: 2 * APPLICATIONS_MAX]:
         changes = _compare_options(old.get(name, {}), new.get(name, {}))

@@ -29,16 +29,18 @@ from cluster.node.restore.revocations.repeating import add_operator_again, repea
 from cluster.node.restore.state_copy import RecoveredState
 from cluster.services.site.file_facts import has_directories_apart
 from cluster.services.site.node_names import file_with_names, site_names_in
+from cluster.services.site.stored_file import find_lost_facts, site_file
 from cluster.state.apply import State
 from cluster.state.clients import reads as client_reads
 from cluster.state.clients.certificates import FIRST_LIFETIME_MS
 from cluster.state.clients.reads import get_client, operators
 from cluster.state.clients.records import SERIAL_BYTES, IssuedCertificate, IssuingKey
+from cluster.state.core.commands import VERSION
 from cluster.state.core.names import parse_identity
 from cluster.state.members.records import Member
+from cluster.state.members.versions import may_lack_facts
 from cluster.state.rekeyed_state import rekey
 from cluster.state.restored_state import ClockIsEarlier, InvalidationReport, Options, Successor, reincarnate
-from cluster.state.site.writing import latest_file
 from datastore.datafile import Identity
 from datastore.errors import DatastoreError
 from datastore.files import Files, Lock, write_file
@@ -109,7 +111,8 @@ def begin_incarnation(
     successor = Successor(counter, random(bootstrap.ID_BYTES).hex(), member_id, member, now_ms, operator)
     options = replace(
         options,
-        has_directories_apart=has_directories_apart(latest_file(recovered.state)),
+        has_directories_apart=has_directories_apart(site_file(recovered.state)),
+        lost_facts=find_lost_facts(recovered.state) if may_lack_facts(recovered.state, VERSION) else None,
         has_undone_callers=recovered.has_undone_callers,
     )
     try:

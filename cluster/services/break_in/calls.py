@@ -16,17 +16,16 @@ from cluster.services.rules import group_reading
 from cluster.services.rules.applications import Application
 from cluster.services.site.file_facts import applications_in
 from cluster.services.site.site import Context, SiteService
+from cluster.services.site.stored_file import site_file
 from cluster.state.break_in import replacing, reviews
 from cluster.state.break_in.commands import Also, ChangeBreakIn, Outcome, ReplaceExposed, Step
 from cluster.state.break_in.records import REVIEWED_AS_A_WHOLE, open_break_in
 from cluster.state.core.fates import Kind
-from cluster.state.core.parts import content_of
 from cluster.state.core.results import Result
 from cluster.state.core.sourced_groups import SourcedGroup
 from cluster.state.rules import known_groups
 from cluster.state.rules.known_groups import Membership
-from cluster.state.site import revisions
-from cluster.state.site.records import NEEDS, REVISIONS
+from cluster.state.site.records import NEEDS
 from cluster.state.tokens.commands import DeleteToken
 from watchword.v1 import break_in_pb2 as messages
 
@@ -92,8 +91,7 @@ class SiteWithBreakIn(SiteService):
         also = tuple(sorted({_word("also", Also, each) for each in request.also}))
         state = await self._gateway.read_latest_state(context)
         raise_if_refused(self._gateway.dry_run(ReplaceExposed("")))  # it refuses even if there is nothing to replace
-        present = state.read(REVISIONS, revisions.key_of(revisions.head_of(state).revision))
-        tables = await asyncio.to_thread(applications_in, content_of(state, present.parts if present else ()))
+        tables = await asyncio.to_thread(applications_in, site_file(state))
         applications = lost_methods.applications_of(state, tables)
         if not request.owners:
             group = await self._group(request.group, request_id, context) if request.group else None

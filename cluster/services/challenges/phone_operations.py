@@ -14,9 +14,9 @@ from cluster.services.clients.leases import lease_message
 from cluster.services.core import fields
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import invalid
-from cluster.services.rules.policies import site_file
 from cluster.services.sign_in.authentication import request_context_of
 from cluster.services.site.file_facts import portal_url_in
+from cluster.services.site.stored_file import site_file
 from cluster.state.apply import State
 from cluster.state.challenges import reads as challenges
 from cluster.state.challenges.commands import CountryRule, SetCountries, TryPhone, VerifyCaller

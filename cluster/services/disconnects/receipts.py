@@ -3,8 +3,8 @@
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
-from cluster.services.rules.policies import site_file
 from cluster.services.site.file_facts import applications_in, display_name_of
+from cluster.services.site.stored_file import site_file
 from cluster.state.apply import State
 from cluster.state.browsers.forgetting import sessions_of
 from cluster.state.core.results import ACCEPTANCES

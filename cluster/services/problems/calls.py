@@ -12,18 +12,19 @@ from cluster.services.core.node_interfaces import StatusSource
 from cluster.services.core.slices import run_in_slices
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import invalid
-from cluster.services.problems import destinations, floating, front_ends, host_name, nodes, own_accounts
+from cluster.services.problems import destinations, floating, front_ends, host_name, nodes, own_accounts, unread_file
 from cluster.services.problems.applications import DefaultPasswordChecks, default_password_checks_in
 from cluster.services.problems.break_in import BreakInProblem, missing_kit
 from cluster.services.problems.listing import Listing, all_problems
 from cluster.services.site.file_facts import WebFacts, web_facts_in
 from cluster.services.site.site import Context
+from cluster.services.site.stored_file import explain_unreadable, read_facts, site_file
 from cluster.state.clients.reads import issuing_key
 from cluster.state.core.parts import content_of
 from cluster.state.site import revisions
 from cluster.state.site.acknowledgments import DAYS_MAX, ID_BYTES_MAX
 from cluster.state.site.commands import AcknowledgeProblem
-from cluster.state.site.records import NEEDS, PROBLEM_BYTES_MAX, REVISIONS, Parts
+from cluster.state.site.records import NEEDS, PROBLEM_BYTES_MAX, REVISIONS, FactsWithOwners, Parts
 from watchword.machines import is_silent
 from watchword.problems import MACHINE_PROBLEMS_MAX, UNKNOWN, notice, of_node, warning
 from watchword.v1 import problems_pb2 as messages
@@ -44,6 +45,8 @@ class SiteWithProblems(SiteWithBreakIn):
         self._source = source
         self._reported: dict[str, list[messages.SiteProblem]] = {}
         self._file: Parts = ()
+        self._facts: FactsWithOwners | None = None
+        self._why_unreadable: str | None = None
         self._of_file: list[messages.SiteProblem] = []
         self._own_accounts: list[own_accounts.OwnAccount] = []
         self._password_checks = DefaultPasswordChecks()
@@ -55,16 +58,24 @@ class SiteWithProblems(SiteWithBreakIn):
     async def _read_file(self) -> None:
         """Parse each revision once, in a thread. Agents' reports keep this current for the console and the metrics."""
         state = self._gateway.state
-        present = state.read(REVISIONS, revisions.key_of(revisions.head_of(state).revision))
-        parts = present.parts if present else ()
+        parts = self._present_parts()
         if parts != self._file:
-            file = content_of(state, parts)
+            why_unreadable = await asyncio.to_thread(explain_unreadable, content_of(state, parts))
+            file = site_file(state)
+            facts = await asyncio.to_thread(read_facts, file)
             self._of_file, self._web = await asyncio.to_thread(
                 lambda: ([*destinations.warn_of_unconfirmed(file)], web_facts_in(file))
             )
             self._own_accounts = await asyncio.to_thread(own_accounts.own_accounts_in, file)
             self._password_checks = await asyncio.to_thread(default_password_checks_in, file)
+            self._facts = facts
+            self._why_unreadable = why_unreadable
             self._file = parts
+
+    def _present_parts(self) -> Parts:
+        state = self._gateway.state
+        present = state.read(REVISIONS, revisions.key_of(revisions.head_of(state).revision))
+        return present.parts if present else ()
 
     def _find_unchecked_passwords(self) -> list[messages.SiteProblem]:
         need = self._gateway.state.read(NEEDS, b"oidc")
@@ -85,6 +96,8 @@ class SiteWithProblems(SiteWithBreakIn):
         status = self._source.cluster_status()
         state = self._gateway.state
         of_file = [*self._of_file, *self._find_unchecked_passwords()]
+        if self._file == self._present_parts():  # the facts of an earlier file would all seem lost
+            of_file += unread_file.find_problems(state, self._facts, self._why_unreadable)
         of_file += host_name.problems(self._web.address, state.settings, found)
         with suppress(ValueError):  # a node that joins has no certificate of the CA yet
             of_file += nodes.find_authority_problems(

@@ -1,10 +1,10 @@
 """Writes the users' current names into a stored rule file, so that applying it again changes nothing."""
 
-import tomllib
 from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any
 
+import tomli
 import tomli_w
 import tomlkit
 
@@ -22,7 +22,7 @@ def with_names(file: bytes, names: Mapping[str, str]) -> bytes:
         document = tomlkit.parse(file.decode())
         _replace_names(document, names)
         text = tomlkit.dumps(document)
-        if tomllib.loads(text) == tables == tomllib.loads(as_typed(text)):
+        if tomli.loads(text) == tables == tomli.loads(as_typed(text)):
             return text.encode()
     # A file that needs a repair or escapes loses its comments.
     text = "\n".join(f"[[rules]]\n{tomli_w.dumps(each)}" for each in tables.get("rules", ()))

@@ -3,16 +3,14 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
+from cluster.services.site.stored_file import site_file
 from cluster.state.apply import State
-from cluster.state.core.parts import content_of
 from cluster.state.core.rule_index import RuleIndex
 from cluster.state.rules import known_groups, permitted, revisions
 from cluster.state.rules.known_groups import KnownGroups
 from cluster.state.rules.records import RULE_LISTS, WAITING
-from cluster.state.site import revisions as site_revisions
 from cluster.state.site.permitted_option import Groups
 from cluster.state.site.programs import applications_by_service
-from cluster.state.site.records import REVISIONS
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,8 +51,3 @@ def coming_policy(before: State, after: State, now_ms: int) -> Policy:
     is_new = waiting is not None and waiting != before.read(RULE_LISTS, WAITING)
     groups = {name: each for name, each in permitted.written_groups(after).items() if each != written.get(name)}
     return policy_in_effect(after, now_ms).with_proposal(revisions.index_of(after, waiting) if is_new else None, groups)
-
-
-def site_file(state: State) -> bytes:
-    revision = state.read(REVISIONS, site_revisions.key_of(site_revisions.head_of(state).revision))
-    return content_of(state, revision.parts) if revision else b""

@@ -13,7 +13,7 @@ from cluster.services.core import fields
 from cluster.services.core.refusals import raise_if_refused
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError, ErrorKind, invalid
-from cluster.services.rules import group_calls, group_checks, policies, repeating, review, rule_file, time_zones, traits
+from cluster.services.rules import group_calls, group_checks, repeating, review, rule_file, time_zones, traits
 from cluster.services.rules.applications import Options, application_of, predict
 from cluster.services.rules.assessing import requirement_message, with_long_lock
 from cluster.services.rules.current_file import with_names
@@ -21,6 +21,7 @@ from cluster.services.rules.membership_parts import MembershipParts
 from cluster.services.rules.reviewing import Reviews
 from cluster.services.sign_in.hashing import HashPool
 from cluster.services.site.file_facts import applications_with_portal
+from cluster.services.site.stored_file import check_read_by_all, site_file
 from cluster.state.apply import State
 from cluster.state.core.names import fold_name
 from cluster.state.core.parts import content_of
@@ -127,6 +128,7 @@ class RulesService(group_calls.GroupCalls):
         if len(file) > CONTENT_BYTES_MAX:
             raise invalid("file", "must be at most 1 MiB")
         index = await self._pool.run(lambda: RuleIndex(rule_file.rules_in(file)), 1)
+        await check_read_by_all(state, file)
         packed = revisions.pack_rules(index.rules)
         if len(packed) > CONTENT_BYTES_MAX:
             raise invalid("file", "must have fewer entries")
@@ -184,7 +186,7 @@ class RulesService(group_calls.GroupCalls):
         ):
             raise invalid("address", "must be an IP address, or empty if it is unknown")
         tables = await asyncio.to_thread(
-            applications_with_portal, policies.site_file(await self._gateway.read_latest_state(context))
+            applications_with_portal, site_file(await self._gateway.read_latest_state(context))
         )
         place = AccessContext(application, request.address, True)
         return explain_sign_in(self._gateway.state, user_id, place, tables.get(application, {}))

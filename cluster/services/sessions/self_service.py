@@ -17,12 +17,12 @@ from cluster.services.core import fields
 from cluster.services.core.refusals import error_of_result
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError, ErrorKind, invalid
-from cluster.services.rules.policies import site_file
 from cluster.services.sessions.self_views import self_message
 from cluster.services.sessions.session_opening import SessionOpening
 from cluster.services.sign_in.authentication import access_of, client_info, request_context_of
 from cluster.services.sign_in.sign_ins import PinOutcome, SignIns
 from cluster.services.site.file_facts import display_names_in
+from cluster.services.site.stored_file import site_file
 from cluster.services.tokens.codes import make_fingerprints, recover_issued_codes
 from cluster.services.tokens.enrollment import account_label
 from cluster.services.tokens.passkeys import Passkeys

@@ -32,7 +32,6 @@ from cluster.state.site.records import (
     display_option,
 )
 from watchword.stored_texts import stored_toml_of
-from watchword.text_files import UnusableFile
 
 LENGTH_MAX: Final = 400  # of a destination's text
 _OPTIONS: Final = frozenset(
@@ -167,10 +166,8 @@ def _groups(tables: dict[str, Any]) -> Iterator[str]:
 
 
 def tables_in(file: bytes) -> dict[str, Any]:
-    try:
-        return stored_toml_of(file)
-    except UnusableFile:
-        return {}  # no agent runs such a file
+    """Raises UnusableFile, as all functions here do. `stored_file.site_file` gives a file that can be read."""
+    return stored_toml_of(file)
 
 
 def _destinations(value: object, path: tuple[str, ...] = ()) -> Iterator[tuple[str, str]]:

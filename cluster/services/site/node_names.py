@@ -2,11 +2,11 @@
 
 from cluster.services.errors import invalid
 from cluster.services.site.file_facts import tables_in
+from cluster.services.site.stored_file import site_file
 from cluster.state.core.context import Reads
 from cluster.state.members.trials import trial_of
-from cluster.state.site import certificate_names, revisions
+from cluster.state.site import certificate_names
 from cluster.state.site.permitted_option import WrongOption
-from cluster.state.site.writing import present_file
 
 
 def file_with_names(state: Reads) -> bytes:
@@ -15,8 +15,7 @@ def file_with_names(state: Reads) -> bytes:
     A trial has the live site's CA and a later incarnation. A client that took it for the live site would ignore the
     real nodes from then on, so it gets none of their names.
     """
-    revision = revisions.head_of(state).revision
-    return present_file(state, revision) if revision and trial_of(state) is None else b""
+    return site_file(state) if trial_of(state) is None else b""
 
 
 def check(file: bytes) -> None:

@@ -1,11 +1,12 @@
 """Checks permitted groups before they are stored, and finds their place in the site file. It is pure."""
 
 import re
-import tomllib
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from itertools import accumulate, chain
 from typing import Any, Final
+
+import tomli
 
 from cluster.services.errors import CallError, ErrorKind
 from cluster.services.rules import group_checks
@@ -87,6 +88,6 @@ def _places(file: bytes, name: str) -> Iterator[tuple[int, int]]:
 
 def _is_complete(text: bytes) -> bool:
     try:
-        return bool(tomllib.loads(text.decode()))
+        return bool(tomli.loads(text.decode()))
     except ValueError:
         return False

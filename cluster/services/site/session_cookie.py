@@ -9,12 +9,11 @@ from typing import Final
 
 from cluster.services.errors import CallError, ErrorKind
 from cluster.services.site.file_facts import applications_in
+from cluster.services.site.stored_file import site_file
 from cluster.state.apply import State
 from cluster.state.members import join_codes
-from cluster.state.site import revisions
 from cluster.state.site.declarations import KINDS, ROUTES
 from cluster.state.site.records import MACHINES, WEB_KINDS
-from cluster.state.site.writing import present_file
 
 _TRUSTED: Final = frozenset({"console", *(KINDS[each].service for each in WEB_KINDS)})
 
@@ -41,6 +40,5 @@ def check_machines(state: State) -> None:
 
 async def check_services(state: State, services: Collection[str]) -> None:
     """Call it before a machine or a join code gets these services. Raises CallError."""
-    revision = revisions.head_of(state).revision
-    if revision and _is_exposed(services) and await with_sessions(present_file(state, revision)):
+    if _is_exposed(services) and await with_sessions(site_file(state)):
         raise CallError(ErrorKind.SESSIONS_EXPOSED, "a machine with these services")

@@ -1,9 +1,10 @@
 """The commands of members, keys and backups, with the roles that may propose them."""
 
-from cluster.state.core import answers
+from cluster.state.core import answers, features
 from cluster.state.core.commands import Command, Effect, Passkey, allow
 from cluster.state.core.records import Record, Role
 from cluster.state.members.records import BackupFolder
+from cluster.state.site.records import FactsWithOwners
 
 
 class AddMember(Command, frozen=True):
@@ -115,6 +116,16 @@ class RaiseWithMigration(RaiseVersion, frozen=True):
     SINCE = 15
     ACCESS = allow(proposer="node/")
     has_directories_apart: bool = False
+
+
+class RaiseWithLostFacts(RaiseWithMigration, frozen=True):
+    """Also stores the facts that a node has dropped from this revision of the site file: see `site.lost_facts`."""
+
+    KIND = 1892
+    SINCE = features.READABLE_SITE_FILES
+    ACCESS = allow(proposer="node/")
+    revision: int = 0
+    facts: FactsWithOwners = FactsWithOwners()
 
 
 class RotateKeys(Command, frozen=True):

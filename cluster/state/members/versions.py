@@ -18,7 +18,13 @@ from cluster.state.core.records import COMMAND_VERSION_MAX, Role
 from cluster.state.core.results import Code, Refused, Result
 from cluster.state.core.store import IDENTITY, SINGLE, Transaction
 from cluster.state.members import key_rotation, origins
-from cluster.state.members.commands import RaiseVersion, RaiseWithMigration, RaiseWithNewKeys, ReportMember
+from cluster.state.members.commands import (
+    RaiseVersion,
+    RaiseWithLostFacts,
+    RaiseWithMigration,
+    RaiseWithNewKeys,
+    ReportMember,
+)
 from cluster.state.members.membership import members_of, own_member, reports_of
 from cluster.state.members.records import (
     KEK_ID_BYTES_MAX,
@@ -30,7 +36,7 @@ from cluster.state.members.records import (
 from cluster.state.settings.commands import SetSettings
 from cluster.state.settings.declarations import SETTINGS_SINCE
 from cluster.state.settings.records import SETTINGS
-from cluster.state.site import machines
+from cluster.state.site import lost_facts, machines, revisions
 from cluster.state.users import ended_by_staff
 from cluster.state.users.commands import PutUser
 from cluster.state.users.fields import version_needed_by
@@ -70,12 +76,12 @@ def report_member(transaction: Transaction, command: ReportMember, context: Cont
     return Result(Code.OK, events=origins.announce(transaction, members_of(transaction)[member_id].name, context))
 
 
-@handles(RaiseVersion, RaiseWithNewKeys, RaiseWithMigration)
+@handles(RaiseVersion, RaiseWithNewKeys, RaiseWithMigration, RaiseWithLostFacts)
 def raise_version(transaction: Transaction, command: RaiseVersion, context: Context) -> Result:
     """Raise the cluster's command version.
 
     FAILED_PRECONDITION: `command_version`, a member has not reported that it can apply this version;
-    `version_rise_held`, operators hold the version.
+    `version_rise_held`, operators hold the version; `site_changed`, the facts are those of an earlier revision.
     """
     own_member(transaction, context)
     identity = transaction.read(IDENTITY, SINGLE)
@@ -91,6 +97,8 @@ def raise_version(transaction: Transaction, command: RaiseVersion, context: Cont
     assert settings is not None, "every state has settings"
     if settings.version_rise_held:
         raise Refused(Code.FAILED_PRECONDITION, "version_rise_held")
+    if isinstance(command, RaiseWithLostFacts) and command.revision != revisions.head_of(transaction).revision:
+        raise Refused(Code.FAILED_PRECONDITION, "site_changed")
     transaction.write(IDENTITY, SINGLE, replace(identity, command_version=wanted))
     machines.allow_new_services(transaction, identity.command_version, wanted)
     is_migration = isinstance(command, RaiseWithMigration)
@@ -104,6 +112,9 @@ def raise_version(transaction: Transaction, command: RaiseVersion, context: Cont
             transaction, context.now_ms, has_directories_apart=command.has_directories_apart
         )
         events += [context.change_event(migrations.MIGRATED, change) for change in changes]
+    if isinstance(command, RaiseWithLostFacts):
+        restored = lost_facts.restore_lost(transaction, command.facts)
+        events += [context.change_event(migrations.MIGRATED, change) for change in restored]
     return Result(Code.OK, value="", events=tuple(events))
 
 
@@ -126,6 +137,11 @@ def can_propose(reads: Reads, command: Command) -> bool:
 def needs_migration(reads: Reads, version: int) -> bool:
     """Whether the rise to this version has to migrate what an older release has stored."""
     return command_version_of(reads) < RaiseWithMigration.SINCE <= version
+
+
+def may_lack_facts(reads: Reads, version: int) -> bool:
+    """Whether the rise to this version has to compare the site file with the facts that are stored with it."""
+    return command_version_of(reads) < RaiseWithLostFacts.SINCE <= version
 
 
 def is_served(reads: Reads) -> bool:

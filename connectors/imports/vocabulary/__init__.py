@@ -1,18 +1,19 @@
 """The headings and words that imports know, in several languages. They are data, in the TOML files of this folder."""
 
 import re
-import tomllib
 import unicodedata
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Final
+
+import tomli
 
 _WORD: Final = re.compile(r"[A-Z]?[a-z]+(?![^\W\d_])|[A-Z]?[a-z]+(?=[A-Z])|[A-Z]+(?=[A-Z][a-z])|[^\s!-/:-@\[-`{-~]+")
 _SHORT_WORD: Final = re.compile("[a-z]{1,3}")
 
 
 def _load(name: str) -> Mapping[str, Mapping[str, list[str]]]:
-    return tomllib.loads(Path(__file__).with_name(f"{name}.toml").read_text("utf-8"))
+    return tomli.loads(Path(__file__).with_name(f"{name}.toml").read_text("utf-8"))
 
 
 USER_HEADINGS: Final = _load("user_headings")

@@ -8,8 +8,8 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from cluster.node.restore.revocations.model import Kind, Revocation, Target, caller_of
-from cluster.services.rules.policies import site_file
 from cluster.services.site.file_facts import tables_in
+from cluster.services.site.stored_file import site_file
 from cluster.state.api_keys.records import API_KEYS
 from cluster.state.apply import State
 from cluster.state.clients.certificates import client_identity
