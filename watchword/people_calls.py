@@ -34,6 +34,7 @@ class PlannedChange(_PlannedTuple):
     `phone_stays_delayed`: the change repeats a directory's phone number that is not in effect yet.
     `stays_disabled`: an import asks for an enabled user, whom others have disabled or deleted.
     `withheld_fields`: the fields in which an import leaves out something that others have ended.
+    `remaining_groups`: what it writes to those of them that list groups.
     `pin_ended`: the user's PIN was taken away, so none can be imported.
     """
 
@@ -41,6 +42,7 @@ class PlannedChange(_PlannedTuple):
     phone_stays_delayed: bool = False
     stays_disabled: bool = False
     withheld_fields: Sequence[str] = ()
+    remaining_groups: people.Person | None = None
     pin_ended: bool = False
 
 
@@ -207,6 +209,8 @@ def _planned_change_of(result: people.PersonResult, error: WatchwordError | None
     planned.phone_stays_delayed = result.phone_stays_delayed
     planned.stays_disabled = result.stays_disabled
     planned.withheld_fields = tuple(result.withheld_fields)
+    if result.HasField("remaining_groups"):
+        planned.remaining_groups = result.remaining_groups
     planned.pin_ended = result.pin_ended
     return planned
 

@@ -144,6 +144,20 @@ async def test_an_import_offers_the_choice_of_encoding(desk: Desk) -> None:
         assert expected in text_of(page)
 
 
+async def test_a_token_import_names_an_ended_assignment_and_disables_a_lost_token(desk: Desk) -> None:
+    await desk.cluster.add("bert", token=False)
+    for serial, secret in (("A1", b"\xa1" * 20), ("B2", b"\xb2" * 20)):
+        await desk.operator.add_token("bert", TOKEN_TYPE_TOTP, secret=secret, serial=serial)
+    await desk.operator.unassign_token("A1")
+    text = f"serial,secret,user,status\nA1,{'a1' * 20},bert,\nB2,{'b2' * 20},bert,lost\n"
+    preview = await desk.browser.post("/console/tokens/import", files={"file": ("tokens.csv", text.encode())})
+    assert "watchword token import FILE --revive A1" in text_of(preview)
+    fields = {name: (None, value) for name, value in fields_in(preview, "/tokens/import").items()}
+    assert "Rows imported: 1 of 1" in text_of(await desk.browser.post("/console/tokens/import", files=fields))
+    tokens = await desk.operator.list_tokens("bert")
+    assert [(token.serial, token.state) for token in tokens] == [("B2", TOKEN_STATE_DISABLED)]
+
+
 async def test_an_import_asks_before_it_uses_a_guessed_column(desk: Desk) -> None:
     asked = await desk.upload(b"user,xyz\nbert,+491701234567\ncarl,+491701234568\n")
     (question,) = set(re.findall('name="(guess-[0-9a-f]+)"', asked.text))

@@ -348,7 +348,7 @@ MUTANTS = (
     ),
     _ended(
         "repeat_an_ended_membership",
-        _without(ended_values, "follow_user"),
+        editing(ended_values.follow_user, "ended |= before - after", "pass"),
         "an_ended_membership_returns_only_when_it_is_revived[ending0-ImportUser]",
         REJOINED,
     ),

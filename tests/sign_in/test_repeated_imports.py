@@ -188,6 +188,8 @@ async def test_an_import_that_skips_every_row_fails(org, run, tmp_path, options)
 
 async def test_while_the_version_is_held_an_import_adds_no_deleted_token_and_disables_a_revoked_one(tmp_path):
     async with organization(tmp_path, held_node()) as held:
+        for setting in (("deleted_users_days", "30"), ("keep_deleted_tokens", "on")):
+            assert await held.command("settings", "set", *setting) == 0
         file = tmp_path / "tokens.csv"
         rows = [f"S{user},{user},{secret_of(user)}" for user in ("anna", "ben")]
         file.write_text(f"serial,user,secret\n{rows[0]}\n{rows[1]}\n")
@@ -262,6 +264,8 @@ async def test_an_import_names_the_memberships_and_numbers_that_it_leaves_out(or
     await run("group", "remove", "VPN", "anna")
     await run("user", "set", "anna", "--phone", "+493023125009")
     file.write_text(f"user,group,phone,language\nanna,VPN;Sales,{PHONE},de\n")
+    (shown,) = (await run("user", "import", file, "--dry-run"))["people"]
+    assert (shown["group"], shown.get("phone"), shown["language"]) == ("Sales", None, "de")
     answer = await run("user", "import", file)
     assert (answer["plan"], commands_in(answer)) == (
         {"language changed": 1},
@@ -270,6 +274,18 @@ async def test_an_import_names_the_memberships_and_numbers_that_it_leaves_out(or
     assert await stored() == ("Sales", "+493023125009", "de")
     await run("user", "import", file, "--revive", "anna")
     assert await stored() == ("VPN;Sales", PHONE, "de")
+
+
+@pytest.mark.parametrize(
+    ("text", "is_stored"),
+    [("user,phone,extension\nanna,+493023125001,12\n", True), ("user,extension\nanna,12\n", False)],
+)
+async def test_a_plan_lists_a_part_of_a_number_only_if_it_is_stored(org, capsys, tmp_path, text, is_stored):
+    (tmp_path / "users.csv").write_text(text)
+    assert await org.command("user", "import", str(tmp_path / "users.csv")) == 0
+    printed = capsys.readouterr().err
+    assert (await org.operator.get_user("anna")).user.person.phone.endswith("x12") == is_stored
+    assert ("--column extension=" in printed, 'not imported: "extension"' not in printed) == (is_stored, is_stored)
 
 
 async def test_a_token_import_plans_no_phone_number_that_was_taken_away(org, run, tmp_path):

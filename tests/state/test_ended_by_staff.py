@@ -213,6 +213,14 @@ def test_an_old_row_leaves_the_group_that_staff_have_given_instead(site):
     assert import_row(site, group="Sales").groups == ("Sales",)
 
 
+def test_the_import_folder_repeats_no_membership_when_it_takes_a_user_over(site):
+    import_row(site, group="VPN")
+    site.ok(SetMembership("ben", "VPN", member=False))
+    row = ImportUser("ben", 0, (("group", "VPN"),), "directory", site.network.epochs["directory"])
+    site.ok(row, client=CLIENTS[Role.CONNECTOR])
+    assert site.state.read(USER_DETAILS, b"ben").groups == (), REJOINED
+
+
 def test_staff_can_end_their_own_decision(site):
     import_row(site, group="VPN")
     site.ok(SetMembership("ben", "VPN", member=False))

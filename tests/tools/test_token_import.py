@@ -52,9 +52,9 @@ def test_an_import_says_that_it_brings_back_a_deleted_token(
             "users.import_dialog.is_terminal",
         ):
             patch.setattr(f"tools.{name}", lambda: True)
-        code, _, err = watchword(text, stdin="n\n")
+        code, _, err = watchword(text, "--revive", "1", stdin="n\n")
     assert (code, node.asked("PutTokens"), err.index(warning) < err.index("[y/N]")) == (1, [], True)
-    code, out, _ = watchword(text, "--json")
+    code, out, _ = watchword(text, "--revive", "1", "--json")
     assert (code, warning in "".join(json.loads(out)["doubts"])) == (0, True), "a script is told, and not asked"
 
 

@@ -455,6 +455,7 @@ class PersonResult(_message.Message):
     STAYS_DISABLED_FIELD_NUMBER: _builtins.int
     WITHHELD_FIELDS_FIELD_NUMBER: _builtins.int
     PIN_ENDED_FIELD_NUMBER: _builtins.int
+    REMAINING_GROUPS_FIELD_NUMBER: _builtins.int
     exists: _builtins.bool
     """Only from CheckPeople: whether there is such a user already."""
     unchanged: _builtins.bool
@@ -485,6 +486,10 @@ class PersonResult(_message.Message):
     def withheld_fields(self) -> _containers.RepeatedScalarFieldContainer[_builtins.str]:
         """Only from CheckPeople: the fields of Person in which an import would leave out something that others have ended."""
 
+    @_builtins.property
+    def remaining_groups(self) -> Global___Person:
+        """Only from CheckPeople: what the import would write to those withheld_fields that list groups."""
+
     def __init__(
         self,
         *,
@@ -498,10 +503,11 @@ class PersonResult(_message.Message):
         stays_disabled: _builtins.bool = ...,
         withheld_fields: _abc.Iterable[_builtins.str] | None = ...,
         pin_ended: _builtins.bool = ...,
+        remaining_groups: Global___Person | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["_exists", b"_exists", "error", b"error", "exists", b"exists", "old_values", b"old_values"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_exists", b"_exists", "error", b"error", "exists", b"exists", "old_values", b"old_values", "remaining_groups", b"remaining_groups"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_exists", b"_exists", "changed_fields", b"changed_fields", "disconnects", b"disconnects", "error", b"error", "exists", b"exists", "old_values", b"old_values", "phone_stays_delayed", b"phone_stays_delayed", "pin_ended", b"pin_ended", "stays_disabled", b"stays_disabled", "unchanged", b"unchanged", "withheld_fields", b"withheld_fields"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_exists", b"_exists", "changed_fields", b"changed_fields", "disconnects", b"disconnects", "error", b"error", "exists", b"exists", "old_values", b"old_values", "phone_stays_delayed", b"phone_stays_delayed", "pin_ended", b"pin_ended", "remaining_groups", b"remaining_groups", "stays_disabled", b"stays_disabled", "unchanged", b"unchanged", "withheld_fields", b"withheld_fields"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__exists: _TypeAlias = _typing.Literal["exists"]  # noqa: Y015
     _WhichOneofArgType__exists: _TypeAlias = _typing.Literal["_exists", b"_exists"]  # noqa: Y015

@@ -60,7 +60,7 @@ from cluster.state.users.commands import (
     ReviveUser,
     SetMembership,
 )
-from cluster.state.users.details import changed_fields, list_withheld_fields
+from cluster.state.users.details import changed_fields, preview_selection
 from cluster.state.users.fields import ALLOWED, FIELDS, GROUP_BYTES_MAX, PHONES
 from cluster.state.users.records import NOBODY, USER_DETAILS, USERS, Method
 from factors import pin as pins
@@ -158,7 +158,10 @@ class PeopleService(people_pb2_grpc.PeopleServicer):
             answer.phone_stays_delayed = self._stays_delayed(command, transaction)
             answer.stays_disabled = revoked_users.is_left_disabled(self._gateway.state, transaction, command)
         if result.code in (Code.OK, Code.STALE):
-            answer.withheld_fields.extend(list_withheld_fields(self._gateway.state, command))
+            selection = preview_selection(self._gateway.state, command)
+            answer.withheld_fields.extend(selection.withheld)
+            if groups := {name: selection.values[name] for name in selection.withheld if name in selection.values}:
+                answer.remaining_groups.CopyFrom(messages.Person(**groups))
             answer.pin_ended = ended_values.is_pin_ended(self._gateway.state, command.user_id)
         return answer
 

@@ -16,12 +16,12 @@ from cluster.state.core.store import Transaction
 from cluster.state.tokens import deleted_tokens, used_codes
 from cluster.state.tokens.records import ENDED_SECRETS, TOKENS, AddedBy, EndedSecret, Token, TokenStatus
 from cluster.state.users import identities, resolver
+from factors.otp import shortest_key
 
 _ANYBODY: Final = b""  # stands for former holders who are not known
 _HOLDER_DIGESTS_MAX: Final = 300  # of about 100 users; with more, anybody may be a former holder
 _DISABLED_IDS_MAX: Final = 16
 _DIGEST_BYTES: Final = 8
-_SPELLINGS: Final = features.CODES_BY_SECRET  # the table is no older than that version
 _NOTHING_ENDED: Final = EndedSecret()
 _ADDED_BY_STAFF: Final = frozenset({AddedBy.OPERATOR, AddedBy.HELPDESK, AddedBy.UNKNOWN})
 
@@ -80,7 +80,8 @@ def follow_token(transaction: Transaction, key: bytes) -> None:
         holders = tuple(sorted({*holders, *_identify_holder(earlier, before, before.user_id)}))
     if len(holders) > _HOLDER_DIGESTS_MAX:
         holders = (_ANYBODY,)
-    _write(transaction, token, replace(record, is_stopped=is_stopped, former_holders=holders))
+    if (is_stopped, holders) != (record.is_stopped, record.former_holders):
+        _write(transaction, token, replace(record, is_stopped=is_stopped, former_holders=holders))
 
 
 def note_earlier_tokens(transaction: Transaction) -> None:
@@ -108,12 +109,12 @@ def _identify_holder(reads: Reads, token: Token, user_id: str) -> list[bytes]:
     names = [b"id:" + identities.permanent_id(reads, user_id), b"name:" + user_id.encode()]
     if account := resolver.bound_account(reads, user_id):
         names.append(b"account:" + account.encode())
-    secret = used_codes.list_spellings(token, _SPELLINGS)[0]
+    secret = shortest_key(token.otp)
     return [sha256(b"watchword former holder\0%b\0%b" % (secret, name)).digest()[:_DIGEST_BYTES] for name in names]
 
 
 def _was_deleted(reads: Reads, token: Token) -> bool:
-    return deleted_tokens.was_deleted(reads, token.otp, _SPELLINGS)
+    return deleted_tokens.was_deleted(reads, token.otp, features.CODES_BY_SECRET)  # the table is younger
 
 
 def _read(reads: Reads, token: Token) -> EndedSecret:
@@ -121,14 +122,13 @@ def _read(reads: Reads, token: Token) -> EndedSecret:
 
 
 def _write(transaction: Transaction, token: Token, record: EndedSecret) -> None:
-    stored = _read(transaction, token)
-    if record == stored:
-        return
+    key = _key_of(token)
+    is_stored = transaction.read_packed(ENDED_SECRETS, key) is not None
     if record == _NOTHING_ENDED:
-        transaction.delete(ENDED_SECRETS, _key_of(token))
-    elif stored != _NOTHING_ENDED or transaction.count(ENDED_SECRETS) < deleted_tokens.REMEMBERED_MAX:
-        transaction.write(ENDED_SECRETS, _key_of(token), record)
+        transaction.delete(ENDED_SECRETS, key)
+    elif is_stored or transaction.count(ENDED_SECRETS) < deleted_tokens.REMEMBERED_MAX:
+        transaction.write(ENDED_SECRETS, key, record)
 
 
 def _key_of(token: Token) -> bytes:
-    return deleted_tokens.list_keys(token.otp, _SPELLINGS)[0]
+    return deleted_tokens.key_of(shortest_key(token.otp))

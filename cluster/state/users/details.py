@@ -416,10 +416,10 @@ def changed_fields(source: Reads, command: PutUser) -> list[str]:
     return [name for name, value in values.items() if value != _value(user, before, name)]
 
 
-def list_withheld_fields(source: Reads, command: PutUser) -> tuple[str, ...]:
-    """The fields to which a valid row of an import would bring back something that was ended."""
+def preview_selection(source: Reads, command: PutUser) -> ended_values.Selection:
+    """What a valid row of an import would write, and what it would leave out."""
     values = _values_of(command, command.user_id.encode(), COMMAND_VERSION_MAX)
-    return revoked_users.select_values(source, command, values).withheld
+    return revoked_users.select_values(source, command, values)
 
 
 def _details_after_takeover(reads: Reads, user: User, details: UserDetails, command: PutUser) -> UserDetails:

@@ -6,6 +6,7 @@ import secrets
 import time
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from functools import partial
 from hashlib import sha256
 from operator import attrgetter
@@ -192,9 +193,10 @@ class UserImport:
                 refused.append(_refusal(row, planned.error))
             else:
                 review.count(row, planned)
-                show(row, planned)
+                shown = _as_imported(row, planned) if planned.withheld_fields else row
+                show(shown, planned)
                 if planned.old_values is not None:
-                    self._on_old_values(row, planned.old_values)
+                    self._on_old_values(shown, planned.old_values)
         return refused
 
     async def change(self, cluster: Cluster, checkpoint: Checkpoint, lease: HeldLease | None) -> Outcome:
@@ -277,6 +279,16 @@ class UserImport:
             if wait_s is not None:
                 await self._sleep(wait_s)
         raise MailWaits("the email queue is full", advice="`watchword mail status` shows why email is not being sent")
+
+
+def _as_imported(row: UserRow, planned: PlannedChange) -> UserRow:
+    """The row without what the cluster leaves out."""
+    change = PersonChange()
+    change.CopyFrom(row.change)
+    for name in planned.withheld_fields:
+        change.person.ClearField(name)  # type: ignore[arg-type]  # the cluster names fields of Person
+    change.person.MergeFrom(planned.remaining_groups or Person())
+    return replace(row, change=change)
 
 
 def _refusal(row: UserRow, error: WatchwordError) -> Problem:

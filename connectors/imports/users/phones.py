@@ -109,6 +109,13 @@ class PhoneColumns:
             name: [place for place, heading in unused.items() if _digits(heading) == _digits(headings[name])]
             for name in phones
         }
+        self.ignored_parts = {name for name in headings if name.endswith(PARTS) and not self._is_used(name, phones)}
+
+    def _is_used(self, part: str, phones: list[str]) -> bool:
+        """Whether the column with this part of a number goes into any number."""
+        phone = "backup_phone" if part.startswith("backup_") else "phone"
+        is_needless = phone in self._without_extension and not part.endswith("country_code")
+        return part in self._parts and phone in phones and not is_needless
 
     @property
     def also_used(self) -> list[int]:

@@ -1,6 +1,7 @@
 """Collects the notes and warnings about a file of users, for the plan that the operator confirms."""
 
 from collections.abc import Awaitable, Callable, Iterable, Iterator
+from dataclasses import replace
 from functools import partial
 from typing import Final, Protocol
 
@@ -56,7 +57,9 @@ class Review:
         self.plan = Plan()
         self._users = users
         self._leavers = rows.leavers
-        self._unused = UnusedColumns(users.table, [*rows.phones.also_used, *rows.names.also_used])
+        columns = ["" if name in rows.phones.ignored_parts else name for name in users.table.columns]
+        self._stored_columns = replace(users.table, columns=columns)
+        self._unused = UnusedColumns(self._stored_columns, [*rows.phones.also_used, *rows.names.also_used])
         self._names = rows.names
         self._lines = LineList()
         self._contacts = DuplicateFinder(key)
@@ -144,7 +147,7 @@ class Review:
                 worded("no row has a user; %(skipped)s", skipped=skipped[0]),
                 advice=worded("check the headings and the separator"),
             )
-        plan.mapping = mapping_as_options(table)
+        plan.mapping = mapping_as_options(self._stored_columns)
         if self._users.mail_is_user:
             plan.mapping += f" --column mail={quote_heading(table.heading_of('user'))}"
         plan.notes += [*table.notes(), *self._names.notes(), *self._unused.notes()]
