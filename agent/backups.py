@@ -26,6 +26,7 @@ from datastore.recipients import parse_recipient
 from frontends.site.machine_options import MachineOptions
 from frontends.site.reading import SiteError, Tables, tables_in
 from watchword.client import Client
+from watchword.paths import exists
 from watchword.v1.cluster_pb2 import GetStatusResponse, NodeStatus
 from watchword.v1.site_pb2 import ConnectionReport, Delivery, ProgramReport
 
@@ -82,7 +83,7 @@ def allowed_folder(given: str, allowed: Sequence[str]) -> Path:
 def write_table(path: Path, table: Tables | None) -> None:
     """Replace or remove the file. Its folder belongs to the node's user, so no link is followed. Raises OSError."""
     if table is None:
-        if os.path.lexists(path):
+        if exists(path, follow=False):
             path.unlink()
         return
     descriptor, beside = tempfile.mkstemp(prefix=f".{path.name}.", dir=path.parent)
@@ -258,4 +259,4 @@ class NodeBackups:
 
 
 def _lacks_table(configuration: Path) -> bool:
-    return os.path.exists(configuration) and not os.path.lexists(configuration.with_name(SITE_BACKUPS))
+    return exists(configuration) and not exists(configuration.with_name(SITE_BACKUPS), follow=False)

@@ -27,6 +27,7 @@ from agent.machine.client_files import PROFILE
 from datastore.private_files import replace_file
 from frontends.site.machine_options import MachineOptions
 from watchword.errors import InvalidArgument
+from watchword.paths import PathUnreadable, exists
 from watchword.text_files import UnusableFile
 from watchword.toml_files import option_problem, options_in
 
@@ -56,19 +57,21 @@ def load_options(directory: Path) -> MachineOptions:
     """Raises InvalidArgument."""
     path = directory / OPTIONS_FILE
     try:
-        return msgspec.convert(options_in(path, OPTIONS_BYTES_MAX) if path.exists() else {}, MachineOptions)
+        return msgspec.convert(options_in(path, OPTIONS_BYTES_MAX) if exists(path) else {}, MachineOptions)
     except msgspec.ValidationError as error:
         problem, advice = option_problem(str(error), MachineOptions.__struct_fields__, "docs/site-reference.md")
         raise InvalidArgument(f"{path}: {problem}", advice=advice) from error
     except UnusableFile as error:
         raise InvalidArgument(f"{path}: {error}", advice=error.advice) from error
+    except PathUnreadable as error:
+        raise InvalidArgument(f"{path} can't be read ({error.strerror})", advice="check its folder") from error
 
 
 def load_kept(directory: Path) -> Kept | None:
-    """Empty if nothing is kept; None if the file is damaged."""
-    if not (directory / "last-good").exists():
-        return Kept()
+    """Empty if nothing is kept; None if the file is damaged, or can't be read."""
     try:
+        if not exists(directory / "last-good"):
+            return Kept()
         sealed = (directory / "last-good").read_bytes()
         key = (directory / "last-good.key").read_bytes()
         opened = AESGCM(key).decrypt(sealed[:_NONCE_BYTES], sealed[_NONCE_BYTES:], _PURPOSE)
@@ -81,7 +84,7 @@ def save_kept(directory: Path, kept: Kept) -> None:
     """Raises OSError."""
     key_file = directory / "last-good.key"
     nonce = os.urandom(_NONCE_BYTES)
-    if not key_file.exists() or key_file.stat().st_size != 32:
+    if not exists(key_file) or key_file.stat().st_size != 32:
         replace_file(key_file, AESGCM.generate_key(256))
     sealed = AESGCM(key_file.read_bytes()).encrypt(nonce, msgspec.msgpack.encode(kept), _PURPOSE)
     replace_file(directory / "last-good", nonce + sealed)
@@ -105,7 +108,11 @@ def make_runtime(directory: Path, options: MachineOptions) -> Path:
     """A new private directory in memory. What a killed agent has left is removed. Raises InvalidArgument."""
     path = memory_folder(directory, options) / f"watchword-{sha256(os.fsencode(directory.resolve())).hexdigest()[:16]}"
     try:
-        if os.path.lexists(path) and stat.S_ISDIR((found := path.lstat()).st_mode) and found.st_uid == os.geteuid():
+        if (
+            exists(path, follow=False)
+            and stat.S_ISDIR((found := path.lstat()).st_mode)
+            and found.st_uid == os.geteuid()
+        ):
             shutil.rmtree(path)
         path.mkdir(mode=0o700)  # fails if another user has put something there
     except OSError as error:

@@ -4,7 +4,6 @@
 """
 
 import asyncio
-import os
 import time
 from asyncio.subprocess import DEVNULL, PIPE, Process
 from collections.abc import Callable
@@ -21,6 +20,7 @@ from cluster.state.site.records import MAINTENANCE
 from datastore.private_files import replace_file
 from watchword.client import Client
 from watchword.errors import Unavailable, WatchwordError
+from watchword.paths import exists
 from watchword.problems import Answers, current_statuses
 from watchword.v1.cluster_pb2 import NODE_ROLE_UNREACHABLE, NODE_ROLE_UNSPECIFIED, GetStatusResponse
 
@@ -78,7 +78,7 @@ class Drain(msgspec.Struct, frozen=True):
 
     @property
     def is_before_reboot(self) -> bool:
-        return os.path.exists(self.marker)
+        return exists(self.marker)
 
 
 def load_drain(directory: Path) -> Drain | None:

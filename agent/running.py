@@ -27,6 +27,7 @@ from cluster.node.signals import handling_signals
 from frontends.site.machine_options import MachineOptions
 from watchword.errors import FailedPrecondition, InvalidArgument, Unavailable
 from watchword.lookups import lookups
+from watchword.paths import exists
 from watchword.profile import load_profile
 from watchword.version import __version__
 
@@ -41,12 +42,12 @@ def serve(directory: Path, node: Path | None, child_module: str, *, systemd: boo
     """
     directory = directory.absolute()
     options = load_options(directory)
-    if systemd and node is None and not options.node and PACKAGED_NODE.exists():
+    if systemd and node is None and not options.node and exists(PACKAGED_NODE):
         node = PACKAGED_NODE
     if node is not None or options.node:
         options = msgspec.structs.replace(options, node=str(node.absolute() if node else directory / options.node))
     if options.haproxy is None:
-        options = msgspec.structs.replace(options, haproxy=systemd and Path(HAPROXY_PATH).exists())
+        options = msgspec.structs.replace(options, haproxy=systemd and exists(Path(HAPROXY_PATH)))
     if (container := this_host().container) and container.ipv6:
         options = msgspec.structs.replace(options, ipv6=True)
     log = make_logger(sys.stderr, options.log_level)
@@ -99,7 +100,7 @@ async def _run_until_stopped(
 
 async def _get_certificate(directory: Path, node: str, manager: ServiceManager, log: FilteringBoundLogger) -> None:
     """Get the first certificate or renew an expired one, as soon as the node serves and all nodes are upgraded."""
-    is_enrolled = profile_path(directory).exists()
+    is_enrolled = exists(profile_path(directory))
     if not node and not is_enrolled:
         advice = "add --node FILE, or make the directory with `watchword machine invite`"
         raise InvalidArgument(f"{directory} has no certificate for an agent", advice=advice)

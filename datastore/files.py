@@ -79,7 +79,7 @@ class Files(Protocol):
         """Opens an existing file. Raises NotFound, NotAFile, or InsecurePermissions if its mode is wider than 0600."""
 
     def exists(self, path: str) -> bool:
-        """Whether there is a file or directory at `path`."""
+        """Whether there is a file or directory at `path`. Raises StorageFailed if that can't be told."""
 
     def read_version(self, path: str) -> FileVersion | None:
         """Return the stamp of the file at `path`, or None if it does not exist."""
@@ -252,7 +252,13 @@ class RealFiles:
         return RealFile(path, descriptor, self._make_error)
 
     def exists(self, path: str) -> bool:
-        return os.path.lexists(path)
+        try:
+            os.lstat(path)
+        except FileNotFoundError, NotADirectoryError:
+            return False
+        except OSError as error:
+            raise self._translate_error(path, "stat", error) from error
+        return True
 
     def read_version(self, path: str) -> FileVersion | None:
         try:
@@ -277,11 +283,11 @@ class RealFiles:
             raise self._translate_error(directory, "list", error) from error
 
     def make_directory(self, path: str) -> None:
-        if os.path.lexists(path):
+        if self.exists(path):
             self.check_directory(path)
             return
         parent = os.path.dirname(os.path.abspath(path))
-        if not os.path.lexists(parent):
+        if not self.exists(parent):
             self.make_directory(parent)
         try:
             os.mkdir(path, DIRECTORY_MODE)

@@ -58,6 +58,47 @@ MESSAGE_READERS = {
     "connectors/imports/tokens/assignments.py": "rewords advice that names released options",
     "tools/users/import_dialog.py": "rewords advice that names released options",
 }
+HIDES_ERRORS = re.compile(
+    r"\.exists\(\)|\.(?:is_file|is_dir|rglob|glob)\b(?!\.)|\bos\.path\.(?:l?exists|isfile|isdir)\b|from glob import"
+)
+# The beginning of a path -> why an error may count as a missing file there.
+MAY_OVERLOOK_FILES = {
+    "agent/machine/ownership.py": "a file that stays root's is reported by the service",
+    "agent/problems.py": "only warns",
+    "cluster/node/backup/mounts.py": "only wakes an automounter",
+    "cluster/node/certificates/tls_files.py": "reading the file reports the error",
+    "cluster/node/client_connections.py": "looks for the kernel's features",
+    "cluster/node/time_service.py": "looks for the system's features",
+    "connectors/directory/configuration.py": "refuses a CA file that it doesn't find",
+    "connectors/imports/drop_folder/folder.py": "refuses or skips what is no file",
+    "connectors/languages.py": "lists the product's own translations",
+    "connectors/mail/": "lists templates, which only change the wording",
+    "connectors/voice/prompts.py": "lists recordings, which only change the wording",
+    "demo/": "is no site",
+    "frontends/console/manual.py": "lists the product's own pages",
+    "frontends/mailbox/": "belongs to the demo",
+    "frontends/password/access.py": "refuses a CA file that it doesn't find",
+    "frontends/radius/dictionary_lines.py": "an attribute of an optional file that is left out is refused as unknown",
+    "frontends/web/languages.py": "lists translations",
+    "tools/agent_child.py": "a socket that is not found is reported by its user",
+    "tools/backup/error_messages.py": "only words an error",
+    "tools/cluster/local_nodes.py": "only adds advice to an error",
+    "tools/cluster/renewal.py": "looks for profiles among places that the user may not see",
+    "tools/drill/cleanup.py": "only removes the leftovers that it can see",
+    "tools/generate_": "generates the manual and the prompts",
+    "tools/kek_source.py": "a key that is not found is asked for",
+    "tools/nodes/commands.py": "only words advice",
+    "tools/output.py": "only words an error",
+    "tools/restore/memory.py": "only estimates",
+    "tools/restore/restore_keys.py": "a key that is not found is asked for",
+    "tools/session.py": "looks for a profile among places that the user may not see",
+    "tools/unit_credentials.py": "a credential that is not found is reported by its reader",
+    "tools/users/token_imports.py": "reading the file reports the error",
+    "tools/web/languages.py": "lists translations",
+    "watchword/paths.py": "names what it replaces",
+    "watchword/profile.py": "reading the file reports the error",
+    "watchword/text_files.py": "only words an error",
+}
 BROAD = {"Exception", "BaseException"}
 NOQA = re.compile(r"#\s*noqa:\s*[A-Z]+[0-9]+(?:,\s*[A-Z]+[0-9]+)*")
 
@@ -144,6 +185,17 @@ def test_no_code_depends_on_the_wording_of_an_error() -> None:
 @pytest.mark.parametrize("line", ['text.partition("; ")', 'str(error).split(":")', '"expired" in error.message'])
 def test_reading_a_message_is_noticed(line: str) -> None:
     assert READS_A_MESSAGE.search(line)
+
+
+def test_no_code_takes_an_error_for_a_missing_file() -> None:
+    """Use `watchword.paths`. Only code that decides no access, deletion or restore may be an exception."""
+    strict = [path for path in sources(*PACKAGES) if not str(path).startswith(tuple(MAY_OVERLOOK_FILES))]
+    assert findings(HIDES_ERRORS, strict) == []
+
+
+@pytest.mark.parametrize("line", ["key.exists()", "filter(Path.is_dir, it)", 'node.glob("*")', "os.path.lexists(it)"])
+def test_hiding_an_error_is_noticed(line: str) -> None:
+    assert HIDES_ERRORS.search(line)
 
 
 def test_no_code_orders_releases_as_text() -> None:

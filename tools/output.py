@@ -22,6 +22,7 @@ from typing import Any, TextIO
 
 from tools.words import use_command_line_name
 from watchword import errors
+from watchword.paths import PathUnreadable
 
 SERVICE_PREFIX = "/opt/watchword/.venv"  # where the Debian package and packaging/install.sh install
 BEFORE_COMMAND = ", run: "
@@ -45,7 +46,7 @@ def exit_code_of(error: BaseException) -> ExitCode:
     match error:
         case errors.NotFound() | errors.AlreadyExists() | errors.FailedPrecondition():
             return ExitCode.REJECTED
-        case errors.ProfileError() | errors.NotAllowed() | errors.InvalidArgument():
+        case errors.ProfileError() | errors.NotAllowed() | errors.InvalidArgument() | PathUnreadable():
             return ExitCode.WRONG_USE
         case errors.Unavailable():
             return ExitCode.NO_ANSWER
@@ -152,6 +153,9 @@ class Output:
 
 def error_document(error: BaseException) -> tuple[dict[str, Any], str]:
     """Format an error as a JSON document and as a line of text."""
+    if isinstance(error, PathUnreadable):
+        problem = f"{error.filename} can't be read ({error.strerror})"
+        error = errors.InvalidArgument(problem, advice="check its permissions and its disk, or run this as root")
     if not isinstance(error, errors.WatchwordError):
         # The exception's text could quote an argument such as a passcode, so only its type is printed.
         line = f"unexpected {type(error).__name__}: run again with -v for the traceback, and report it"

@@ -16,6 +16,7 @@ from cryptography.x509.oid import NameOID
 
 from cluster.state.core.names import CLIENT_NAME
 from watchword.errors import CredentialsError, InvalidArgument
+from watchword.paths import exists, is_dir
 from watchword.pem_files import pem_of
 
 PROFILE = "client.toml"
@@ -61,7 +62,7 @@ def stage_client_files(
         raise InvalidArgument(
             "the file of a client named ca would overwrite ca.pem", field="name", advice="choose another name"
         )
-    if directory.exists() and (not directory.is_dir() or any(directory.iterdir())):
+    if exists(directory) and (not is_dir(directory) or any(directory.iterdir())):
         raise InvalidArgument(f"{directory} is not empty", field="out", advice="name a new directory with --out DIR")
     making = directory.with_name(f".{directory.name}.making-{os.getpid()}")
     try:

@@ -22,6 +22,7 @@ from cluster.node.directory import FENCED
 from cluster.node.progress import read_progress
 from datastore.private_files import replace_file
 from watchword.errors import FailedPrecondition, InvalidArgument, NotAllowed
+from watchword.paths import exists, is_dir
 
 NODE: Final = "watchword.service"
 AGENT: Final = "watchword-agent.service"
@@ -86,7 +87,7 @@ class Host:
     @property
     def is_member(self) -> bool:
         """Whether this machine has a node or an agent of some cluster."""
-        return (self.node.is_dir() and any(self.node.iterdir())) or (self.agent / "client").exists()
+        return (is_dir(self.node) and any(self.node.iterdir())) or exists(self.agent / "client")
 
     def trial_drop_in(self, unit: str) -> Path:
         return self.root / "etc/systemd/system" / f"{unit}.d" / "trial.conf"
@@ -94,7 +95,7 @@ class Host:
     @property
     def is_trial(self) -> bool:
         """Whether `watchword restore --trial` has made this machine's files. It needs no running node."""
-        return self.trial_drop_in(NODE).exists()
+        return exists(self.trial_drop_in(NODE))
 
     def check_not_trial(self) -> None:
         """Raises FailedPrecondition."""
@@ -106,7 +107,7 @@ class Host:
     def unfinished(self) -> str:
         """The command that was interrupted on this machine, or ""."""
         marker = self.etc / "unfinished"
-        return marker.read_text().strip() if marker.exists() else ""
+        return marker.read_text().strip() if exists(marker) else ""
 
     @property
     def unfinished_details(self) -> Path:
@@ -119,7 +120,7 @@ class Host:
         replace_file(self.etc / "unfinished", f"{command}\n".encode())
         if not self.is_member:
             set_aside(self.profile.parent)
-        if not self.node.parent.exists() or is_new_volume(self.node.parent):
+        if not exists(self.node.parent) or is_new_volume(self.node.parent):
             self.node.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
             os.chown(self.node.parent, *self.owner())
 
@@ -131,7 +132,7 @@ class Host:
         """Raises NotAllowed or FailedPrecondition."""
         if os.geteuid() != 0:
             raise NotAllowed("only root can change this machine's installation", advice="run it with sudo")
-        if not Path("/run/systemd/system").is_dir() or not self.has(AGENT):
+        if not is_dir(Path("/run/systemd/system")) or not self.has(AGENT):
             raise FailedPrecondition(
                 "this command needs systemd and Watchword's units",
                 reason="NOT_INSTALLED",
@@ -183,7 +184,7 @@ class Host:
                 advice = "rehearse in a separate container with an empty volume, as docs/kubernetes.md describes"
             elif self.unfinished:
                 advice = f"`watchword {self.unfinished}` was interrupted: run it again, or run `watchword leave`"
-            elif command == "join" and (self.node / FENCED).exists():
+            elif command == "join" and exists(self.node / FENCED):
                 advice = "a failover has replaced that cluster; run `watchword rejoin` with the same host and code"
             raise FailedPrecondition("this machine already belongs to a cluster", reason="HAS_CLUSTER", advice=advice)
 
@@ -321,10 +322,10 @@ class ContainerHost(Host):
             self.systemctl("stop", unit)
 
     def check_installed(self) -> None:
-        _wait(self.layout.control.exists, START_S, "`watchword container` is not running in this container")
+        _wait(lambda: exists(self.layout.control), START_S, "`watchword container` is not running in this container")
 
     def use_scratch(self) -> None:
-        if os.environ.get("TMPDIR", "") in {"", str(CONTAINER_RUNTIME.parent)} and self.layout.scratch.exists():
+        if os.environ.get("TMPDIR", "") in {"", str(CONTAINER_RUNTIME.parent)} and exists(self.layout.scratch):
             tempfile.tempdir = str(self.layout.scratch)
 
     def log_advice(self, unit: str) -> str:  # noqa: ARG002 - all share one log
@@ -349,7 +350,7 @@ class ContainerHost(Host):
         if verb in {"stop", "disable"}:
             self.layout.stopped_mark(unit).touch()
             _wait(
-                lambda: not self.layout.running_marker_path(unit).exists(),
+                lambda: not exists(self.layout.running_marker_path(unit)),
                 SYSTEMCTL_S,
                 "the container has not stopped its node",
             )
@@ -358,7 +359,9 @@ class ContainerHost(Host):
         for mark in (self.layout.removed, self.layout.refused, self.layout.stopped_mark(unit)):
             mark.unlink(missing_ok=True)
         _wait(
-            self.layout.running_marker_path(unit).exists, START_S, "the container has not started its node and services"
+            lambda: exists(self.layout.running_marker_path(unit)),
+            START_S,
+            "the container has not started its node and services",
         )
 
 
@@ -380,6 +383,6 @@ def this_host() -> Host:
 
 def set_aside(path: Path) -> Path | None:
     """Rename what is in the way, since it may be another cluster's only copy. Returns its new name."""
-    if not os.path.lexists(path):
+    if not exists(path, follow=False):
         return None
     return path.rename(path.with_name(f"{path.name}.before-{time.strftime('%Y%m%dT%H%M%SZ', time.gmtime())}"))

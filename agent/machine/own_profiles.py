@@ -25,6 +25,7 @@ from watchword.credentials import Credentials
 from watchword.errors import CredentialsError, WatchwordError
 from watchword.internal_client import InternalClient
 from watchword.lookups import lookups
+from watchword.paths import exists
 from watchword.profile import Profile, load_profile
 
 WAIT_S: Final = 30.0
@@ -61,7 +62,7 @@ async def renew_if_expired(profile: Profile, config: Path) -> bool:
 async def repair_root_profile(host: Host) -> None:
     """Renew root's profile if it has expired, and replace it after a failover. Raises like `renew_if_expired`."""
     profile = load_profile(host.profile)
-    if not host.outdated_mark.exists():
+    if not exists(host.outdated_mark):
         await renew_if_expired(profile, host.config)
         return
     key = ec.generate_private_key(ec.SECP256R1())
@@ -84,7 +85,7 @@ def repair_before_use(host: Host) -> None:
         with ThreadPoolExecutor(1) as thread:
             thread.submit(asyncio.run, repair_root_profile(host)).result()
     except (WatchwordError, NodeError, DatastoreError) as error:
-        why = "is from before the failover" if host.outdated_mark.exists() else "has expired"
+        why = "is from before the failover" if exists(host.outdated_mark) else "has expired"
         cause = error.message if isinstance(error, WatchwordError) else error.problem
         raise CredentialsError(
             f"root's profile {why}, and this machine's node can't renew it ({cause})",

@@ -9,6 +9,7 @@ from typing import Final
 from agent.machine.host import DRILL, NODE, Host, set_aside
 from datastore.private_files import replace_file
 from watchword.errors import FailedPrecondition
+from watchword.paths import exists
 
 NAME: Final = "watchword.kek"
 SOURCE: Final = f"credential:{NAME}"  # the option `kek` of the node
@@ -66,7 +67,7 @@ def seal(host: Host, text: bytes) -> None:
 def seal_stored(host: Host) -> None:
     """Seal the key in `kek.key`, and erase that file. Raises FailedPrecondition."""
     plain = host.etc / PLAIN
-    if not plain.exists():
+    if not exists(plain):
         raise FailedPrecondition(f"there is no {plain}", advice="the key is sealed already, or is kept elsewhere")
     text = plain.read_bytes()
     try:
@@ -82,7 +83,7 @@ def seal_stored(host: Host) -> None:
 
 
 def is_sealed(host: Host) -> bool:
-    return drop_in(host, NODE).exists()
+    return exists(drop_in(host, NODE))
 
 
 def stored(host: Host) -> bytes:

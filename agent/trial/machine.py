@@ -10,6 +10,7 @@ from agent.directory import OPTIONS_FILE
 from agent.machine import sealing
 from agent.machine.host import AGENT, DRILL, NODE, Host
 from datastore.private_files import replace_file
+from watchword.paths import is_dir, list_matching, list_tree
 
 # Neither needs the network in a trial. So where the kernel supports it, no later feature of theirs can reach it.
 _ONLY_LOOPBACK: Final = b"""# Written by `watchword restore --trial`, and removed by `watchword leave`.
@@ -37,12 +38,12 @@ def erase(host: Host) -> None:
     assert host.is_trial, "a live site's files are only ever renamed"
     for unit in (AGENT, NODE):
         host.systemctl("disable", "--now", unit)
-    of_agent = [each for each in host.agent.glob("*") if each.name != OPTIONS_FILE]
+    of_agent = [each for each in list_matching(host.agent) if each.name != OPTIONS_FILE]
     unfinished_node = host.node.with_name(f".{host.node.name}.restoring")
     keks = (host.etc / sealing.PLAIN, host.etc / sealing.SEALED)
     for path in (*keks, *of_agent, host.profile.parent, host.node, unfinished_node):
-        is_folder = path.is_dir() and not path.is_symlink()
-        for key in path.rglob("*.key") if is_folder else [path]:
+        is_folder = is_dir(path) and not path.is_symlink()
+        for key in [each for each in list_tree(path) if each.suffix == ".key"] if is_folder else [path]:
             _overwrite(key)
         shutil.rmtree(path) if is_folder else path.unlink(missing_ok=True)
     host.finish()

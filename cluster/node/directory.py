@@ -9,6 +9,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from cluster.node.errors import DirectoryError
+from watchword.paths import exists
 
 DATA_FILE = "mfa.data"
 JOURNAL = "journal"
@@ -100,7 +101,7 @@ def check_writable(directory: Path) -> None:
         DirectoryError: the data directory, its journal or its audit trail is not writable.
     """
     for place in (directory, directory / JOURNAL, directory / EVENTS):
-        if place.exists() and not os.access(place, os.W_OK | os.X_OK, effective_ids=True):
+        if exists(place) and not os.access(place, os.W_OK | os.X_OK, effective_ids=True):
             raise DirectoryError(
                 f"{place}: can't be written by user {os.geteuid()}; run the node as its owner, with mode 0700"
             )

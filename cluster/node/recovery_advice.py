@@ -21,6 +21,7 @@ from cluster.state.members.records import Member
 from datastore.errors import DatastoreError
 from datastore.files import Files, write_file
 from watchword.lookups import lookups
+from watchword.paths import exists
 
 RUN_BOOK: Final = "docs/disaster-recovery.md"
 SNAPSHOT_CASE: Final = f"{RUN_BOOK}#one-node-was-reverted-to-a-snapshot"
@@ -50,7 +51,7 @@ def mark_older_copy(files: Files, directory: Path) -> None:
 
 def advise_on_older_copy(configuration: LoadedConfiguration) -> str | None:
     """What to do if the node's directory is marked as an older copy; otherwise None."""
-    is_marked = (configuration.directory / OLDER_COPY).exists()
+    is_marked = exists(configuration.directory / OLDER_COPY)
     return str(older_copy_error(configuration.path.absolute().parent)) if is_marked else None
 
 

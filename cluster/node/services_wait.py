@@ -11,6 +11,7 @@ from cluster.state.core.context import Reads
 from cluster.state.site.declarations import SERVICES
 from cluster.state.site.machines import services_of
 from cluster.state.site.records import MACHINES, NEEDS
+from watchword.paths import exists
 
 WAIT_S: Final = 30.0
 _LISTENING: Final = frozenset(
@@ -40,5 +41,5 @@ class ServicesWait:
             return
         if self._deadline_s is None:
             self._deadline_s = now_s + WAIT_S
-        is_starting = self._mark.exists() and has_listening_services(reads, self._machine)
+        is_starting = exists(self._mark) and has_listening_services(reads, self._machine)
         self.is_over = not is_starting or now_s >= self._deadline_s

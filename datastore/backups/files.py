@@ -107,10 +107,9 @@ class BackupFiles(RealFiles):
             raise make_folder_error(path, "stat", error) from error
 
     def exists(self, path: str) -> bool:
-        """Whether the path exists. A file that this user may not see counts as missing, which its next use reports."""
         try:
             call_as_folder_owner(path, os.lstat)
-        except FileNotFoundError, NotADirectoryError, PermissionError:
+        except FileNotFoundError, NotADirectoryError:
             return False
         except OSError as error:
             raise make_folder_error(path, "stat", error) from error

@@ -8,6 +8,7 @@ import msgspec
 
 from cluster.state.site.records import CONTENT_BYTES_MAX
 from frontends.site.reading import SiteError
+from watchword.paths import is_file, list_tree
 
 FILES_MAX: Final = 1_000
 # No part begins with a dot, so no path leads out of the folder.
@@ -18,9 +19,9 @@ def pack_folder(folder: Path) -> bytes:
     """The files below `folder`, except hidden ones. Raises SiteError or OSError."""
     files: dict[str, bytes] = {}
     size = 0
-    for path in folder.rglob("*"):
+    for path in list_tree(folder, pattern="[!.]*"):
         relative = path.relative_to(folder)
-        if path.is_file() and not any(part.startswith(".") for part in relative.parts):
+        if is_file(path):
             size += path.stat().st_size
             if size > CONTENT_BYTES_MAX or len(files) == FILES_MAX:
                 raise SiteError(f"{folder} has more than 1 MiB or {FILES_MAX:,} files", advice="remove some")

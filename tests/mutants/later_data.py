@@ -15,7 +15,7 @@ _ROWS = (
     ("later_moves_tokens_any_distance", restored_state._StateConverter._limit_claim, "min(claimed, limit)", "claimed",
      _FORGED),
     ("later_ignores_renamed_nodes", history_finder.HistoryFinder.search_known_places,
-     "renamed_directories(self._request.node_directory)", "()",
+     "self._search_renamed(self._request.node_directory)", "pass",
      "a_history_under_other_keys_adds_one_jump_and_retires_the_key"),
     ("later_lists_inherited_changes", differences.list_undone, "each not in inherited", "True",
      "an_abandoned_history_lists_a_secret_only_if_it_has_changed_that_itself"),

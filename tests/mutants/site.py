@@ -13,12 +13,13 @@ from cluster.state.core.names import CertificateIdentity
 from cluster.state.members import versions
 from cluster.state.site import applications, contents, lost_facts, machines, revisions
 from cluster.state.site.records import MACHINES, NEEDS, Secret
+from datastore.files import RealFiles
 from tests.mutants.credentials import editing
 from tests.mutants.directory import _of
 from tests.mutants.mutant import Mutant, Scenario, Simulation, Test
 from tests.raft.remedies import nothing, replacing
 from tools.site import changes, unfinished_upgrade
-from watchword import toml_files
+from watchword import paths, toml_files
 
 KEPT = "no change to the site is lost"
 LIMITED = "the site has limits"
@@ -351,6 +352,8 @@ SITE = (
 
 READ = "a site file that can't be read is never an empty one"
 _READ = "site/test_unreadable_files.py::test_"
+SEEN = "a file that can't be seen is never missing"
+_SEEN = "tools/test_unreadable_paths.py::test_"
 _UNREAD = "a machine can't read"
 _LET_IN = "outside the permitted groups"
 _RETURN = f"{_READ}the_facts_of_a_file_that_was_taken_for_empty_return"
@@ -380,5 +383,14 @@ SITE += (
           "command.revision != revisions.head_of(transaction).revision", "False", "groups have returned")),
     *_of(READ, f"{_READ}status_names_dropped_groups_until_the_file_is_stored_again",
          ("hide_lost_groups", unread_file.find_problems, "lost and lost.permitted", "False", "open door")),
+    *_of(SEEN, f"{_SEEN}a_machine_whose_node_cannot_be_seen_is_not_free",
+         ("take_an_error_for_no_file", paths._read_mode, "FileNotFoundError, NotADirectoryError", "OSError",
+          "DID NOT RAISE")),
+    *_of(SEEN, f"{_SEEN}a_restore_names_a_folder_that_may_hide_former_nodes",
+         ("take_an_error_for_an_empty_folder", paths.list_matching, "FileNotFoundError, NotADirectoryError", "OSError",
+          "may be overlooked")),
+    *_of(SEEN, f"{_SEEN}a_data_file_that_may_not_be_seen_is_not_missing",
+         ("take_an_error_for_no_data_file", RealFiles.exists, "FileNotFoundError, NotADirectoryError", "OSError",
+          "DID NOT RAISE")),
 )
 # fmt: on

@@ -1,5 +1,6 @@
 """The time in which a restore reads its source counts toward the watch for the old site, and hides no new file."""
 
+import errno
 import time
 from contextlib import nullcontext
 from dataclasses import replace
@@ -7,6 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from datastore.errors import StorageFailed
 from tests.support.offsite import folders
 from tools.install import kit_offsite
 from tools.restore import old_site
@@ -47,6 +49,21 @@ def test_a_folder_that_was_read_for_long_enough_is_listed_once_more_without_a_wa
     assert (watch(), waits) == ((True, ""), [])
     node.archive(6, 7)
     assert watch()[1].endswith(".archive"), "a file that arrived while the source was read is not noticed"
+
+
+@pytest.mark.usefixtures("waits")
+def test_a_folder_with_a_new_file_that_cannot_be_read_does_not_count_as_watched(tmp_path, store, monkeypatch):
+    def fail(_files, path):
+        raise StorageFailed(path, "read", OSError(errno.EIO, ""))
+
+    node = folders.Folder(tmp_path, store).backup(5)
+    before = old_site.list_source(node.path)
+    node.archive(6, 7)
+    monkeypatch.setattr(old_site, "header_of", fail)
+    before = replace(before, listed_s=before.listed_s - old_site.WATCH_S)
+    watch = old_site._FolderWatch(node.path, folders.IDENTITY.cluster_id, before)
+    watch.run()
+    assert not watch.is_listed
 
 
 @pytest.mark.parametrize(("read_s", "wait_s"), [(0, 27), (20, 7), (60, 0)])

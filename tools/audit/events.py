@@ -19,6 +19,7 @@ from tools.session import Command, EndpointOption, Session, command, group
 from tools.short_names import NOT_LOOKED_UP, complete_names
 from tools.times import moment_ms
 from watchword.errors import FailedPrecondition, InvalidArgument, NoQuorum, NotFound, one_line
+from watchword.paths import is_dir
 
 if TYPE_CHECKING:
     from tools.cluster.history import Found, Read
@@ -459,7 +460,7 @@ def verify(
     expected = [bytes.fromhex(chain) for chain in chains or ()]
     try:
         files = verification.files_of(paths)
-        result = verification.verify(files, whole=any(path.is_dir() for path in paths), chains=expected)
+        result = verification.verify(files, whole=any(is_dir(path) for path in paths), chains=expected)
     except OSError as error:
         raise InvalidArgument(
             f"{error.filename} cannot be read: {error.strerror}", field="FILE", advice="run this as the node's user"

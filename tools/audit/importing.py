@@ -21,6 +21,7 @@ from datastore.folder_owner import call_as_owner
 from tools.progress import Progress
 from tools.session import Session
 from watchword.errors import FailedPrecondition, InvalidArgument, NotFound
+from watchword.paths import exists
 from watchword.v1.events_pb2 import ReadEventsRequest
 
 FILE_BYTES_MAX: Final = 2 << 30
@@ -64,7 +65,7 @@ class Importer:
             call_as_owner(self._directory.stat(), partial(self._store, path, data))
 
     def _store(self, path: Path, data: bytes) -> None:
-        present = path.read_bytes() if path.exists() else b""
+        present = path.read_bytes() if exists(path) else b""
         self.files += 1
         if present.startswith(data):
             return

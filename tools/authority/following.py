@@ -23,6 +23,7 @@ from tools.session import Session
 from tools.times import now_ms
 from watchword.client import Client
 from watchword.credentials import load_credentials
+from watchword.paths import exists
 from watchword.profile import Profile
 from watchword.v1.authority_pb2 import GetAuthorityResponse
 
@@ -74,7 +75,7 @@ async def follow_command(session: Session) -> ExitCode:
 async def _renew_root_profile(profile: Profile) -> None:
     """Root's profile on a node's machine is made anew with the node's certificate, once the node has a new root."""
     host = hosts.this_host()
-    if profile.ca_file.parent != host.profile.parent or not (host.node / CA).exists():
+    if profile.ca_file.parent != host.profile.parent or not exists(host.node / CA):
         return
     if not is_under(profile.certificate_file.read_bytes(), (host.node / CA).read_bytes()):
         new = host.profile.parent.with_suffix(".new")

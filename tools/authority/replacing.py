@@ -35,6 +35,7 @@ from tools.times import now_ms
 from watchword.credentials import load_credentials
 from watchword.errors import FailedPrecondition, InvalidArgument, Unavailable
 from watchword.internal_client import InternalClient
+from watchword.paths import exists
 from watchword.v1.authority_pb2 import AuthorityStep, CertificateHolder, GetAuthorityResponse
 
 KEY_FILE: Final = "next-authority.key"
@@ -73,7 +74,7 @@ async def replace_authority(session: Session, asked: Asked) -> ExitCode:
         before = await client.get_authority(with_holders=True)
         for line in KEPT_KEYS:
             session.output.note(line)
-        is_again = before.step == DONE and not key_file.exists()
+        is_again = before.step == DONE and not exists(key_file)
         is_wanted = not is_again or ask_to_confirm("The last replacement is complete. Begin another one?", asked.yes)
         if is_wanted and before.after_break_in:
             is_wanted = await after_break_in.announce(session.output, yes=asked.yes)
@@ -94,7 +95,7 @@ async def replace_authority(session: Session, asked: Asked) -> ExitCode:
             afterward = after_break_in.NEXT_STEPS if run.is_recovery else _AFTERWARD
             lines = [*_REPLACED, *afterward] if code is ExitCode.OK else ["No client was cut off."]
         show(session.output, run.status)
-    if key_file.exists():
+    if exists(key_file):
         lines.append(f"Run this command again to continue. Keep {key_file} until then: it is the new authority's key.")
     for line in lines:
         session.output.note(line)
@@ -107,7 +108,7 @@ def _key_for(status: GetAuthorityResponse, file: Path, *, start_over: bool) -> I
     The root's own key is dropped at once, since the next replacement makes a new root, too.
     """
     try:
-        key = msgspec.msgpack.decode(file.read_bytes(), type=IssuingKey) if file.exists() else None
+        key = msgspec.msgpack.decode(file.read_bytes(), type=IssuingKey) if exists(file) else None
         if key is not None and key.root_certificate == status.root_certificate:
             return key
         if TRUST <= status.step < DONE and not start_over:

@@ -19,6 +19,7 @@ from tools.nodes.joining import ask_to_join
 from watchword import join_token
 from watchword.errors import FailedPrecondition, NoQuorum, NotFound, Unavailable
 from watchword.internal_client import InternalClient
+from watchword.paths import exists
 from watchword.profile import load_profile
 from watchword.v1.cluster_pb2 import NODE_ROLE_LEADER, NODE_ROLE_UNREACHABLE, GetStatusResponse
 from watchword.v1.members_pb2 import JoinResponse
@@ -69,7 +70,7 @@ class Admitting:
     async def admit(self, question: Question) -> JoinResponse:
         """Raises WatchwordError, whose message is for the peer's log."""
         peer = listed_peer(self._layout, question)
-        if self._busy.locked() or not self._layout.operator.exists():
+        if self._busy.locked() or not exists(self._layout.operator):
             raise Unavailable(f"{self._layout.own.host} is busy, or its node does not serve")
         async with (
             self._busy,

@@ -24,6 +24,7 @@ from tools.nodes.node_operator import write_operator_profile
 from tools.output import reason_of
 from watchword.errors import WatchwordError
 from watchword.internal_client import InternalClient
+from watchword.paths import exists
 from watchword.profile import load_profile
 
 RETRY_S: Final = 1.0
@@ -74,7 +75,7 @@ class Duties:
         reported = ""
         new = layout.control / "operator"
         endpoints = () if self._host.is_trial else [*map(str, layout.peers)]
-        while not layout.operator.exists():
+        while not exists(layout.operator):
             try:
                 shutil.rmtree(new, ignore_errors=True)
                 await self._turn_backups_on(await write_operator_profile(layout.config, new, endpoints))
@@ -86,7 +87,7 @@ class Duties:
                 await asyncio.sleep(RETRY_S)
 
     async def _turn_backups_on(self, profile: Path) -> None:
-        if (mark := self._layout.agent / NEW_SITE).exists() and (volume := self._layout.backups):
+        if exists(mark := self._layout.agent / NEW_SITE) and (volume := self._layout.backups):
             mark.write_text(tomli_w.dumps({"backups": {"directory": f"{volume}/watchword"}}))
             async with InternalClient(load_profile(profile)) as client:
                 if not (await client.get_site()).revision:
@@ -105,7 +106,7 @@ class Duties:
         self._unlisted = unlisted
 
     async def _drill_if_due(self) -> None:
-        if not (mark := self._layout.agent / "last-drill").exists():
+        if not exists(mark := self._layout.agent / "last-drill"):
             mark.touch()
         if not is_drill_due(datetime.fromtimestamp(mark.stat().st_mtime).astimezone(), datetime.now().astimezone()):
             return
@@ -136,16 +137,16 @@ async def run_unit(
     layout: Layout, unit: str, *arguments: str, beside: Callable[[], Awaitable[None]] = asyncio.Future
 ) -> int | None:
     """Run a `watchword` command, and return its exit code; None if a command has stopped it. `beside` ends first."""
-    if layout.stopped_mark(unit).exists():
+    if exists(layout.stopped_mark(unit)):
         return None
     layout.running_marker_path(unit).touch()
     try:
-        if layout.stopped_mark(unit).exists():  # the command may have missed the mark
+        if exists(layout.stopped_mark(unit)):  # the command may have missed the mark
             return None
         async with _child(*arguments) as process:
             other = asyncio.ensure_future(beside())
             try:
-                while process.returncode is None and not layout.stopped_mark(unit).exists() and not other.done():
+                while process.returncode is None and not exists(layout.stopped_mark(unit)) and not other.done():
                     await asyncio.wait({other}, timeout=POLL_S)
             finally:
                 other.cancel()

@@ -19,6 +19,7 @@ from cluster.state.core.names import Address
 from datastore.private_files import replace_file
 from tools.nodes.joining import Options, options_of
 from watchword.errors import InvalidArgument
+from watchword.paths import exists
 
 SECRET_FILE_BYTES_MAX: Final = 4096
 SECRET_CHARACTERS_MIN: Final = 32
@@ -89,7 +90,9 @@ def _clear_mode(parent: int, name: str, bits: int) -> None:
 
 def _make_private(directory: Path) -> None:
     """Undo what Kubernetes does for `fsGroup`, which lets a group read and write everything on a volume."""
-    for path in (directory, *directory.rglob("*")):
+    # A folder that can't be listed is not open to the group.
+    below = [parent / name for parent, folders, files in directory.walk() for name in (*folders, *files)]
+    for path in (directory, *below):
         mode = path.lstat().st_mode
         if not stat.S_ISLNK(mode) and stat.S_IMODE(mode) & ~stat.S_IRWXU:
             path.chmod(mode & stat.S_IRWXU)
@@ -97,17 +100,17 @@ def _make_private(directory: Path) -> None:
 
 def follow_environment(layout: Layout) -> None:
     """Write what the environment determines into the options of node and agent. Other options stay as they are."""
-    next_kek = f"file:{layout.next_kek}" if layout.next_kek.exists() else ""
+    next_kek = f"file:{layout.next_kek}" if exists(layout.next_kek) else ""
     _update(layout.config, {"kek": f"file:{layout.kek}", "next_kek": next_kek}, {})
     folders = [str(layout.backups)] if layout.backups else []
-    defaults = {"host": layout.own.host, "haproxy": Path(HAPROXY_PATH).exists()}
+    defaults = {"host": layout.own.host, "haproxy": exists(Path(HAPROXY_PATH))}
     layout.agent.mkdir(mode=0o700, exist_ok=True)
     _update(layout.agent / OPTIONS_FILE, {"backup_folders": folders}, defaults)
 
 
 def _update(file: Path, options: Mapping[str, object], defaults: Mapping[str, object]) -> None:
     try:
-        before = tomli.loads(file.read_text()) if file.exists() else {}
+        before = tomli.loads(file.read_text()) if exists(file) else {}
     except ValueError:
         return  # the program that reads the file says what is wrong with it
     if (after := {**defaults, **before, **options}) != before:

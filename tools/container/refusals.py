@@ -9,6 +9,7 @@ from cluster.node.container import LAST_ERROR, how_to_end_rehearsal
 from cluster.node.errors import EXIT_DATA_REFUSED, CertificateError
 from datastore.errors import WrongKey
 from tools.output import reason_of_kind
+from watchword.paths import exists
 
 _WRONG_KEY: Final = reason_of_kind(WrongKey)
 _CERTIFICATE: Final = reason_of_kind(CertificateError)
@@ -64,7 +65,7 @@ def describe_refusal(layout: Layout, error: LastError, *, is_rehearsal: bool) ->
 def _find_former_key(layout: Layout, error: LastError) -> str:
     """Return a remark that names the container's copy of the key that the node asks for, or ""."""
     for word in error.message.replace(",", " ").split():
-        if word.isalnum() and layout.former_kek(word).exists():
+        if word.isalnum() and exists(layout.former_kek(word)):
             return f" (this container still has it in {layout.former_kek(word)})"
     return ""
 

@@ -42,6 +42,7 @@ from tools.container.refusals import describe_refusal, describe_unusable_secret,
 from tools.container.secret_watch import SecretWatch
 from tools.nodes import joining
 from watchword.errors import WatchwordError
+from watchword.paths import exists
 from watchword.v1.members_pb2 import JoinResponse
 
 ADMISSION_S: Final = 120.0
@@ -112,7 +113,7 @@ class Container:
             self._end_stops()
             stack.callback(asyncio.ensure_future(self._keep_ending_stops()).cancel)
             while True:
-                if self._find_reason_to_wait() or not self._layout.config.exists():
+                if self._find_reason_to_wait() or not exists(self._layout.config):
                     async with self._answering_probes():
                         await self._get_node()
                 code = await self._run_node()
@@ -138,7 +139,7 @@ class Container:
 
     def _is_being_changed(self) -> bool:
         with self._host.trying_lock() as is_free:
-            return not is_free or self._layout.stopped_mark(NODE).exists()
+            return not is_free or exists(self._layout.stopped_mark(NODE))
 
     async def _keep_ending_stops(self) -> None:
         while True:
@@ -159,9 +160,9 @@ class Container:
 
     def _state(self) -> Literal["empty", "joining", "member"]:
         # Any file of a node counts, so that the others do not found a cluster beside a damaged one.
-        if self._options.directory.exists():
+        if exists(self._options.directory):
             return "member"
-        return "joining" if self._is_joining or self._layout.left.exists() else "empty"
+        return "joining" if self._is_joining or exists(self._layout.left) else "empty"
 
     async def _answer(self, line: bytes, _host: str) -> bytes:
         joined = b""
@@ -196,16 +197,16 @@ class Container:
 
     def _find_reason_to_wait(self) -> str:
         """Why the container may neither start a node nor get one by itself, or ""."""
-        if self._layout.stopped_mark(NODE).exists():
+        if exists(self._layout.stopped_mark(NODE)):
             return "a command has stopped the node"
-        if (self._host.node / RECOVERING / READY).exists():
+        if exists(self._host.node / RECOVERING / READY):
             return "`watchword failover` or `watchword rejoin` was interrupted; repeat it in this container"
         if repair := self._find_needed_repair():
             return repair
-        if self._layout.config.exists():
+        if exists(self._layout.config):
             advice = "to join again, run `watchword leave --force` here, and restart the container"
-            return f"this node was removed from its cluster; {advice}" if self._layout.removed.exists() else ""
-        if self._layout.left.exists():
+            return f"this node was removed from its cluster; {advice}" if exists(self._layout.removed) else ""
+        if exists(self._layout.left):
             return "this container has left its cluster; restore the cluster here, or restart the container to join"
         return f"a rehearsal was interrupted; repeat it, or {how_to_end_rehearsal()}" if self._host.is_trial else ""
 
@@ -223,9 +224,9 @@ class Container:
         with self._host.trying_lock() as is_free:
             if not is_free:
                 return  # a command keeps the keys with which it has begun
-            if self._find_needed_repair() or not layout.config.exists():
+            if self._find_needed_repair() or not exists(layout.config):
                 self._follow_secret()
-            if not layout.config.exists() or time.monotonic() >= self._retry_at_s:
+            if not exists(layout.config) or time.monotonic() >= self._retry_at_s:
                 layout.refused.unlink(missing_ok=True)
 
     def _follow_secret(self) -> None:
@@ -251,10 +252,10 @@ class Container:
         while True:
             if self._waits_for_repair:
                 self._look_for_repair()
-            if not (reason := self._find_reason_to_wait()) and not self._layout.config.exists():
+            if not (reason := self._find_reason_to_wait()) and not exists(self._layout.config):
                 with self._host.trying_lock() as is_free:
                     reason = await self._try_to_get_node() if is_free else "a command is changing this container"
-            if self._layout.config.exists() and not self._find_reason_to_wait():
+            if exists(self._layout.config) and not self._find_reason_to_wait():
                 return
             if reason != self._waiting_for:
                 if reason == self._find_needed_repair():
@@ -267,7 +268,7 @@ class Container:
     async def _try_to_get_node(self) -> str:
         """Returns why there is no node yet."""
         layout = self._layout
-        if self._options.directory.exists():
+        if exists(self._options.directory):
             return f"{self._options.directory} has no {bootstrap.CONFIGURATION_FILE}; replace this container's volume"
         others = [each for each in layout.peers if each != layout.own]
         replies = await asyncio.gather(*(ask(each, self._asking, Question()) for each in others))
@@ -276,7 +277,7 @@ class Container:
         step = next_step(layout.peers, layout.own, answers, may_have_backups=has_backups, may_found=self._may_found)
         if step is Step.JOIN:
             return await self._join([peer for peer, answer in answers.items() if answer.state == "member"])
-        if step is Step.FOUND and not self._options.directory.exists():
+        if step is Step.FOUND and not exists(self._options.directory):
             self._host.finish()
             (layout.agent / NEW_SITE).touch()
             cluster = joining.create_first_node(self._options, joining.KekFile(layout.kek.absolute()))
@@ -315,9 +316,9 @@ class Container:
         (layout.control / LAST_ERROR).unlink(missing_ok=True)
         (layout.control / SERVICES_STARTING).touch()
         self._admitting = Admitting(layout, secret.kek.key.id)  # its invitation may be of a former incarnation
-        if host.outdated_mark.exists():
+        if exists(host.outdated_mark):
             shutil.rmtree(layout.operator)
-        if (root_key := self._options.directory / joining.ROOT_KEY_FILE).exists():
+        if exists(root_key := self._options.directory / joining.ROOT_KEY_FILE):
             self._log.warning("root_key_on_volume", file=str(root_key))
         self._waiting_for = "this is a rehearsal, which answers only on loopback" if host.is_trial else "starting"
         async with self._answering_probes() if host.is_trial else contextlib.nullcontext():

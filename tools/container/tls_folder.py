@@ -12,6 +12,7 @@ from frontends.server_certificate import KEY_FILE_BYTES_MAX
 from tools.site.files import read_file
 from watchword.errors import InvalidArgument
 from watchword.linux import memfd_create
+from watchword.paths import exists, is_dir
 from watchword.pem_files import pem_of
 from watchword.text_files import UnusableFile
 
@@ -29,13 +30,13 @@ class TlsPair:
 
 def read_pair(folder: Path) -> TlsPair:
     """Read both files from the same version of the folder. Raises InvalidArgument."""
-    if (folder / _CURRENT_FILES).is_dir():
+    if is_dir(folder / _CURRENT_FILES):
         folder = (folder / _CURRENT_FILES).resolve()
     return TlsPair(_read_pem(folder / CERTIFICATE_FILE), _read_pem(folder / KEY_FILE))
 
 
 def _read_pem(file: Path) -> bytes:
-    if not file.exists() or not file.stat().st_size:
+    if not exists(file) or not file.stat().st_size:
         advice = "wait until the certificate is issued, or check what is mounted there"
         raise InvalidArgument(f"{file.name} is missing or empty", advice=advice)
     try:

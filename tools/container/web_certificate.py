@@ -27,6 +27,7 @@ from datastore.private_files import replace_file
 from tools.container.tls_folder import check_pair, read_pair
 from watchword.errors import Unavailable, WatchwordError
 from watchword.internal_client import InternalClient
+from watchword.paths import exists
 from watchword.profile import load_profile
 from watchword.v1.site_pb2 import SecretSummary
 
@@ -63,7 +64,7 @@ class WebCertificate:
     async def run(self) -> None:
         """Run until canceled."""
         while True:
-            if self._host.profile.exists():
+            if exists(self._host.profile):
                 await self.follow_folder()
             await asyncio.sleep(POLL_S)
 

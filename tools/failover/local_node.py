@@ -49,6 +49,7 @@ from tools.nodes import recovery
 from tools.progress import Progress
 from watchword.errors import FailedPrecondition, ProfileError
 from watchword.lookups import lookups
+from watchword.paths import exists, is_dir, list_matching
 from watchword.profile import load_profile
 
 _AGENT_REFUSED: Final = "agent-refused"  # a mark among the new files
@@ -68,12 +69,12 @@ class LocalNode:
 
     @property
     def is_interrupted(self) -> bool:
-        return (self.new_files / READY).exists()
+        return exists(self.new_files / READY)
 
     @property
     def is_rejoining(self) -> bool:
         """Whether an earlier rejoin is unfinished. A node that has been fenced since then must begin again."""
-        return (self.node.directory / _REJOINING).exists() and not (self.node.directory / FENCED).exists()
+        return exists(self.node.directory / _REJOINING) and not exists(self.node.directory / FENCED)
 
     def load_keys(self) -> list[KeyEncryptionKey]:
         with service.credentials():
@@ -95,7 +96,7 @@ class LocalNode:
 
     def find_kept_directory(self) -> Path | None:
         """Return the latest directory with old files, if there is one."""
-        directories = [path for path in self.node.directory.glob(f"{KEPT_PREFIX}*") if (path / JOURNAL).is_dir()]
+        directories = [path for path in list_matching(self.node.directory, f"{KEPT_PREFIX}*") if is_dir(path / JOURNAL)]
         return max(directories, key=lambda path: path.stat().st_mtime, default=None)
 
     @contextlib.contextmanager
@@ -150,34 +151,34 @@ class LocalNode:
         files = RealFiles()
         directory = self.node.directory
         kept = directory / Path((self.new_files / "kept").read_text()).name
-        if (self.new_files / JOURNAL).exists():  # it is the first of the new files to move
+        if exists(self.new_files / JOURNAL):  # it is the first of the new files to move
             kept.mkdir(mode=0o700, exist_ok=True)
             data_files = sorted(
                 path.name for path in directory.iterdir() if re.fullmatch(rf"{DATA_FILE}(\.\w+)?", path.name)
             )
             # The data file goes first, since a node does not start without it.
             for name in (*data_files, JOURNAL, EVENTS, FENCED):
-                if (directory / name).exists():
+                if exists(directory / name):
                     files.replace(str(directory / name), str(kept / name))
             files.sync_directory(str(kept))
             files.sync_directory(str(directory))
         self._place_profile(kept)
-        if self.host is not None and (self.new_files / _AGENT_REFUSED).exists():
+        if self.host is not None and exists(self.new_files / _AGENT_REFUSED):
             _delete_agent_profile(self.host)
-        if self.host is not None and self.host.profile.with_name("root.pem").exists():
+        if self.host is not None and exists(self.host.profile.with_name("root.pem")):
             replace_file(self.host.outdated_mark, b"")  # its certificate has ended with the old node
         recovery.take_places(files, self.node, aside_suffix(system_wall_ms()))
         return kept
 
     def _place_profile(self, kept: Path) -> None:
         """Put an operator's new profile in place, if the new files have one. The former one is kept."""
-        if not (self.new_files / PROFILE_FILE).exists():
+        if not exists(self.new_files / PROFILE_FILE):
             return
         files = RealFiles()
         profile = tomli.loads((self.new_files / PROFILE_FILE).read_text())
         for name in (profile["certificate_file"], profile["key_file"], PROFILE_FILE):
-            if (self.new_files / name).exists():
-                if (self.node.directory / name).exists():
+            if exists(self.new_files / name):
+                if exists(self.node.directory / name):
                     files.replace(str(self.node.directory / name), str(kept / name))
                 files.replace(str(self.new_files / name), str(self.node.directory / name))
         files.sync_directory(str(self.node.directory))
@@ -213,7 +214,7 @@ class LocalNode:
         """On a machine with the package, start the node and the services."""
         if self.host is not None:
             await starting.start_node(self.host, self.node.options.name)
-            if (self.host.agent / CLIENT).exists():
+            if exists(self.host.agent / CLIENT):
                 self.host.start(hosts.AGENT)
 
 
@@ -236,6 +237,6 @@ def open_local_node(directory: Path | None) -> Iterator[LocalNode]:
     host = hosts.this_host()
     with host.changing():
         host.check_not_trial()
-        if host.container and not host.config.exists():
+        if host.container and not exists(host.config):
             raise FailedPrecondition("this container has no node", advice="run this in one that still has its volume")
         yield LocalNode(load_configuration(host.config), host)

@@ -15,6 +15,7 @@ from tools.output import ExitCode
 from tools.prompt import ask_to_confirm, is_interactive
 from tools.session import Session, command, group
 from watchword.errors import FailedPrecondition, InvalidArgument
+from watchword.paths import exists
 
 if TYPE_CHECKING:
     from agent.machine.host import Host
@@ -290,7 +291,7 @@ async def create(
         opened = kits.read(former, session.output) if former else None
         async with session.client() as client:
             reader = await kit_offsite.new_reader(client, host, opened, given)
-            if former and opened and host.kit.exists() and former.samefile(host.kit):
+            if former and opened and exists(host.kit) and former.samefile(host.kit):
                 kept = shutil.copy(former, host.kit.with_name(f"{opened.client}.txt"))
                 session.output.note(f"The former kit is kept as {kept}. Move it away from this machine.")
             made = await kits.create(client, host, opened, reader)

@@ -24,6 +24,7 @@ from tools.output import ExitCode, Output
 from tools.times import moment, now_ms
 from watchword.errors import FailedPrecondition, Unavailable, WatchwordError
 from watchword.internal_client import InternalClient
+from watchword.paths import exists
 from watchword.problems import current_statuses
 from watchword.profile import Profile, load_profile
 from watchword.v1.site_pb2 import Delivery, ListMachinesResponse
@@ -120,7 +121,7 @@ async def drain(host: Host, output: Output, *, wait_s: float, for_s: float) -> E
     async with AsyncExitStack() as stack:
         agent = await stack.enter_async_context(InternalClient(profile))
         operator = None
-        if host.profile.exists():
+        if exists(host.profile):
             own = replace(load_profile(host.profile), endpoints=profile.endpoints)
             operator = await stack.enter_async_context(InternalClient(own))
         draining = _Draining(host, name, agent, operator, floating)
@@ -179,7 +180,7 @@ async def _end_drain(host: Host, agent: InternalClient) -> bool:
 
 def _agent_of(host: Host) -> tuple[Profile, directory.Kept]:
     """The agent's profile with all nodes, and what else the agent has kept."""
-    if not directory.profile_path(host.agent).exists():
+    if not exists(directory.profile_path(host.agent)):
         advice = "without an agent, check `watchword status` before you stop a machine"
         raise FailedPrecondition("this machine has no agent of a cluster", reason="NO_AGENT", advice=advice)
     profile = load_profile(directory.profile_path(host.agent))

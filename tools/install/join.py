@@ -11,6 +11,7 @@ from tools.output import ExitCode, Output
 from tools.prompt import STANDARD_INPUT, is_interactive, read_secret, typed_line
 from watchword.errors import InvalidArgument, NoConnection, WatchwordError
 from watchword.internal_client import InternalClient
+from watchword.paths import exists
 from watchword.profile import load_profile
 
 COMMAND: Final = "join"
@@ -30,7 +31,7 @@ async def join(
             admission.invitation.write(host.agent / CLIENT)
         else:
             await nodes.join(host, nodes.plan_node(host, name, address, location), admission.token)
-    if host.config.exists():
+    if exists(host.config):
         node = load_configuration(host.config)
         name = node.options.name
         output.note("Joined. Receiving the cluster's data, and starting the services.")

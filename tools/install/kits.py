@@ -28,6 +28,7 @@ from tools.prompt import is_interactive, read_secret
 from tools.site import changes
 from watchword.errors import FailedPrecondition, InvalidArgument
 from watchword.internal_client import InternalClient
+from watchword.paths import exists
 from watchword.v1.administration_pb2 import ROLE_OPERATOR
 from watchword.v1.site_pb2 import RecoveryKit
 
@@ -117,7 +118,7 @@ async def _find_root_key(client: InternalClient, host: Host) -> Path | None:
     """The root CA's key, if it is still where `setup` or `init` has written it."""
     cluster_id = (await client.get_status()).cluster_id
     places = (host.node / ROOT_KEY, host.etc / root_key_name(cluster_id))
-    return next((place for place in places if place.exists()), None)
+    return next((place for place in places if exists(place)), None)
 
 
 def _recipient_in(files: dict[str, bytes]) -> str:
@@ -161,7 +162,7 @@ async def _use_for_backups(client: InternalClient, recipient: str, former: str) 
 
 async def verify(client: InternalClient, host: Host, path: Path, output: Output) -> list[Path]:
     """Check a stored copy, and retire earlier kits' certificates. Returns the files removed from this machine."""
-    if host.kit.exists() and path.exists() and path.samefile(host.kit):  # noqa: ASYNC240 - nothing else runs
+    if exists(host.kit) and exists(path) and path.samefile(host.kit):  # noqa: ASYNC240 - nothing else runs
         raise InvalidArgument("this is the kit on this machine", advice="store it elsewhere, and name that copy")
     kit = read(path, output)
     known = (await client.list_machines()).kit
@@ -176,7 +177,7 @@ async def verify(client: InternalClient, host: Host, path: Path, output: Output)
     for other in await all_clients(client):
         if other.name.startswith(CLIENT_PREFIX) and other.name != kit.client and not other.revoked_ms:
             await client.revoke_client(other.name)
-    removed = [host.kit] if host.kit.exists() else []
+    removed = [host.kit] if exists(host.kit) else []
     root_key = await _find_root_key(client, host)
     if root_key is not None and root_key.read_bytes() == kit.files.get(ROOT_KEY):
         removed.append(root_key)

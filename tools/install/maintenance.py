@@ -23,6 +23,7 @@ from tools.output import ExitCode, Output
 from watchword.errors import FailedPrecondition, NotFound, ProfileError, Unavailable, WatchwordError
 from watchword.internal_client import InternalClient
 from watchword.lookups import lookups
+from watchword.paths import exists
 from watchword.problems import current_statuses
 from watchword.profile import Profile, load_profile
 
@@ -40,7 +41,7 @@ UPGRADE_BY_STOPPING: Final = (
 async def restart(host: Host, output: Output, *, force: bool) -> ExitCode:
     restarted = []
     lookups.load(host.node)
-    node = load_configuration(host.config) if host.config.exists() and NODE in host.active_units() else None
+    node = load_configuration(host.config) if exists(host.config) and NODE in host.active_units() else None
     if host.active_units():
         _refuse_from_older_release(await _answers(host, node))
     if node is not None:
@@ -127,7 +128,7 @@ async def _is_ready(node: LoadedConfiguration) -> bool:
 
 async def own_last_trail(host: Host) -> LastTrail:
     """What only this machine's node has of the audit trail. Without a cluster that answers, nothing is removed."""
-    if host.config.exists() and not host.is_trial:
+    if exists(host.config) and not host.is_trial:
         node = load_configuration(host.config)
         statuses = [each for each in (await _answers(host, node)).values() if not isinstance(each, WatchwordError)]
         if statuses:
@@ -148,7 +149,7 @@ async def leave(host: Host, output: Output, trail: LastTrail, *, force: bool) ->
         ]
         output.answer({"name": name, "removed": False, "kept": []}, *lines)
         return ExitCode.OK
-    if host.config.exists():
+    if exists(host.config):
         node = load_configuration(host.config)
         name = node.options.name
         try:
@@ -163,7 +164,7 @@ async def leave(host: Host, output: Output, trail: LastTrail, *, force: bool) ->
         return ExitCode.OK
     for unit in (AGENT, DRILL_TIMER, NODE):
         host.systemctl("disable", "--now", unit)
-    had_node = host.config.exists()
+    had_node = exists(host.config)
     kept = [str(moved) for each in (host.node, host.agent, host.profile.parent) if (moved := set_aside(each))]
     host.finish()
     lines = [f"{name} has left the cluster." if is_removed else f"Watchword is stopped on {name}."]

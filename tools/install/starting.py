@@ -22,6 +22,7 @@ from tools.nodes.node_operator import write_operator_profile
 from tools.output import Output, format_command
 from watchword.errors import InvalidArgument, NotAllowed, Unavailable
 from watchword.internal_client import InternalClient
+from watchword.paths import exists
 from watchword.profile import load_profile
 
 WAIT_S: Final = 180.0
@@ -60,7 +61,7 @@ async def start_node(host: Host, name: str) -> None:
     """Returns when the node votes and serves, and root has a profile."""
 
     async def serves() -> bool:
-        if not host.profile.exists():
+        if not exists(host.profile):
             if host.container:
                 return False  # it writes the profile itself
             await write_operator_profile(host.config, host.profile.parent)
@@ -84,7 +85,7 @@ async def warn_of_time_service(output: Output) -> None:
 def start_agent(host: Host, address: str) -> None:
     """`address`: how gateways reach this machine."""
     host.agent.mkdir(mode=0o700, parents=True, exist_ok=True)
-    if not (host.agent / OPTIONS_FILE).exists():
+    if not exists(host.agent / OPTIONS_FILE):
         replace_file(host.agent / OPTIONS_FILE, tomli_w.dumps({"host": address}).encode())
     host.start(AGENT)
 
@@ -92,7 +93,7 @@ def start_agent(host: Host, address: str) -> None:
 async def wait_until_enrolled(host: Host, client: InternalClient, name: str) -> None:
     async def has_reported() -> bool:
         machines = (await client.list_machines()).machines
-        return (host.agent / "client").exists() and any(each.name == name and each.report.release for each in machines)
+        return exists(host.agent / "client") and any(each.name == name and each.report.release for each in machines)
 
     await wait_until(has_reported, "the agent has not reported", host.log_advice(AGENT))
 

@@ -12,6 +12,7 @@ from cluster.node import bootstrap
 from cluster.node.errors import ConfigurationError
 from cluster.state.core.names import Address
 from tools.nodes.development_defaults import NODES_MAX
+from watchword.paths import exists
 from watchword.toml_files import toml_of
 
 LOOPBACK = "127.0.0.1"
@@ -85,7 +86,7 @@ class Layout(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 def layout_of(directory: Path) -> Layout | None:
     """The layout of the development cluster in a directory; None if there is none. Raises ConfigurationError."""
     file = directory / LAYOUT_FILE
-    return read_layout(file) if file.exists() else None
+    return read_layout(file) if exists(file) else None
 
 
 def read_layout(file: Path) -> Layout:

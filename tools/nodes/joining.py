@@ -57,6 +57,7 @@ from watchword.errors import (
     Unexpected,
 )
 from watchword.internal_client import InternalClient
+from watchword.paths import exists, is_dir
 from watchword.profile import Profile
 from watchword.v1.members_pb2 import JoinResponse
 
@@ -183,11 +184,11 @@ def _address(option: str, text: str) -> Address:
 
 def _check_directory(directory: Path) -> None:
     """Raises InvalidArgument unless the node's directory can be made."""
-    if directory.exists() and (not directory.is_dir() or any(directory.iterdir())):
+    if exists(directory) and (not is_dir(directory) or any(directory.iterdir())):
         raise InvalidArgument(
             f"{directory} is not empty", field="dir", advice="name a new directory with --dir NODE_DIR"
         )
-    if not directory.parent.is_dir():
+    if not is_dir(directory.parent):
         raise InvalidArgument(f"there is no directory {directory.parent}", field="dir", advice="make it first")
 
 
@@ -197,11 +198,11 @@ def check_kek_place(kek_file: Path, given_kek: Path | None) -> None:
         raise InvalidArgument(
             "--kek and --write-kek cannot be combined", field="write-kek", advice="use --kek alone for an existing key"
         )
-    if kek_file.exists():
+    if exists(kek_file):
         raise InvalidArgument(
             f"{kek_file} exists already", field="write-kek", advice="if it is this cluster's key, use --kek instead"
         )
-    if not kek_file.parent.is_dir():
+    if not is_dir(kek_file.parent):
         raise InvalidArgument(f"there is no directory {kek_file.parent}", field="write-kek", advice="make it first")
     _check_path(kek_file)
 
@@ -214,7 +215,7 @@ def init_command(options: Options, kek_file: KekFile, key_directory: Path | None
     _check_directory(options.directory)
     key_directory = (key_directory or kek_file.path.parent).absolute()
     _check_outside(key_directory, options.directory, "key-dir")
-    if not (key_directory.is_dir() and os.access(key_directory, os.W_OK)):
+    if not (is_dir(key_directory) and os.access(key_directory, os.W_OK)):
         raise InvalidArgument(
             f"the keys of the root CA and the operator can't be written to {key_directory}",
             field="key-dir",
@@ -384,14 +385,14 @@ def begin_joining(making: Path) -> bool:
     making.mkdir(mode=0o700, exist_ok=True)
     for left in making.iterdir():
         if left.name != bootstrap.KEY_FILE:
-            shutil.rmtree(left) if left.is_dir() else left.unlink()
+            shutil.rmtree(left) if is_dir(left) else left.unlink()
     key_file = making / bootstrap.KEY_FILE
-    if key_file.exists():
+    if exists(key_file):
         try:
             serialization.load_pem_private_key(key_file.read_bytes(), password=None)
         except ValueError:  # partially written before a crash, so it was never sent
             key_file.unlink()
-    if not key_file.exists():
+    if not exists(key_file):
         write_file(RealFiles(), key_file, key_pem(ec.generate_private_key(ec.SECP256R1())))
         RealFiles().sync_directory(str(making))
         return True

@@ -66,6 +66,7 @@ from watchword.errors import (
     ProfileError,
     WatchwordError,
 )
+from watchword.paths import exists
 from watchword.profile import Profile
 
 INVITATION_S: Final = 600
@@ -116,7 +117,7 @@ def _lock_directory(directory: Path) -> Iterator[None]:
 
 async def _recover(recovery: Recovery) -> ExitCode:
     removed = None
-    if not (recovery.place / READY).exists():
+    if not exists(recovery.place / READY):
         removed = await _become_a_new_member(recovery)
     member_id = _member_id(recovery)
     aside = take_places(recovery.files, recovery.configuration, aside_suffix(system_wall_ms()))
@@ -158,7 +159,7 @@ async def _replace_own_operator(recovery: Recovery) -> None:
 
 def _member_id(recovery: Recovery) -> str:
     for path in (recovery.place / bootstrap.CERTIFICATE_FILE, recovery.configuration.certificate_file):
-        if path.exists() and (identity := identity_of(path.read_bytes())) is not None:
+        if exists(path) and (identity := identity_of(path.read_bytes())) is not None:
             return identity.name
     raise DirectoryError(f"{recovery.place} has no certificate; remove it, and repeat this command")
 
@@ -226,7 +227,7 @@ async def _view(
             advice=f"start the other nodes, or name them with --profile; or: {ways}",
         )
     certificate = configuration.certificate_file
-    own = node_of_certificate(certificate.read_bytes()) if certificate.exists() else None
+    own = node_of_certificate(certificate.read_bytes()) if exists(certificate) else None
     if own is not None and all(status.cluster_id != own[0] for status in statuses):
         raise FailedPrecondition(
             "the profile names another cluster, and nothing was changed",
@@ -297,14 +298,14 @@ def take_places(files: Files, configuration: LoadedConfiguration, aside: str) ->
     directory = configuration.directory
     place = configuration.directory / RECOVERING
     moved: list[str] = []
-    if (place / DATA_FILE).exists():
+    if exists(place / DATA_FILE):
         for name in _old_names(files, directory, place):
             files.replace(str(directory / name), str(directory / f"{name}{aside}"))
             files.sync_directory(str(directory))
             moved.append(str(directory / f"{name}{aside}"))
         _write_credentials(files, configuration, place)
         for name in (JOURNAL, DATA_FILE):
-            if (place / name).exists():
+            if exists(place / name):
                 files.replace(str(place / name), str(directory / name))
                 files.sync_directory(str(place))
                 files.sync_directory(str(directory))
@@ -321,8 +322,8 @@ def _old_names(files: Files, directory: Path, place: Path) -> list[str]:
     """The names of the old files, the data file first: without it, a node refuses to start."""
     names = [name for name in files.list(str(directory)) if ASIDE not in name]
     data = [name for name in names if re.fullmatch(re.escape(DATA_FILE) + r"(\.(\d+|received))?", name)]
-    journal = [JOURNAL] if JOURNAL in names and (place / JOURNAL).exists() else []
-    events = [EVENTS] if EVENTS in names and (place / JOURNAL).exists() else []
+    journal = [JOURNAL] if JOURNAL in names and exists(place / JOURNAL) else []
+    events = [EVENTS] if EVENTS in names and exists(place / JOURNAL) else []
     return [*data, *journal, *events, *[name for name in names if name in {OLDER_COPY, FENCED}]]
 
 

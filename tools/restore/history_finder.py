@@ -35,6 +35,7 @@ from tools.restore.recovery_key_files import SkippingFiles
 from tools.restore.request import OpenedSource, RestoreRequest
 from tools.restore.site_folder import backup_folder_of, former_folders, reported_folders
 from tools.restore.trails import renamed_directories
+from watchword.paths import PathUnreadable, is_dir
 
 FOLDERS_MAX: Final = 8  # later data may name any number of them, and each may stall
 
@@ -61,8 +62,7 @@ class HistoryFinder:
         """Search every place that is known before any later data is read."""
         self._search_source()
         if self._request.node_directory is not None:
-            for directory in renamed_directories(self._request.node_directory):
-                self._search(directory, partial(self._list_node, directory))
+            self._search_renamed(self._request.node_directory)
             if self._request.node_folder == self._source.path:  # a failover that leaves the node's reverted history
                 self._search(self._request.node_directory, partial(self._list_node, self._request.node_directory))
         state = self._recovered.state
@@ -119,6 +119,17 @@ class HistoryFinder:
             for place, reason in reasons.items()
         ]
 
+    def _search_renamed(self, node_directory: Path) -> None:
+        try:
+            renamed = renamed_directories(node_directory)
+        except PathUnreadable as error:
+            self.note_problem(
+                node_directory.parent, f"it can't be listed ({error.strerror}), and may hold former nodes"
+            )
+            return
+        for directory in renamed:
+            self._search(directory, partial(self._list_node, directory))
+
     def _search_source(self) -> None:
         """Search the source itself, unless it is a single backup, which has nothing after its own state."""
         files = self._source.files
@@ -167,7 +178,7 @@ class HistoryFinder:
     def _list_node(self, directory: Path) -> Iterator[HistoryFiles]:
         """List the histories in a node's directory, and in the subfolder where a failover keeps the former files."""
         files = self._timed_files.setdefault(directory, FilesWithTimeout())
-        if not files.call_with_timeout(str(directory), directory.is_dir):
+        if not files.call_with_timeout(str(directory), partial(is_dir, directory)):
             return
         subfolders = [directory / name for name in files.list(str(directory)) if name.startswith(KEPT_PREFIX)]
         for node_directory in (directory, *subfolders):

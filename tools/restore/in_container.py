@@ -17,6 +17,7 @@ from tools.restore.arguments import RestoreArguments
 from tools.restore.preparation import PreparedRestore
 from tools.restore.restore_keys import RestoreKeys
 from watchword.errors import FailedPrecondition, InvalidArgument
+from watchword.paths import exists
 
 NEW_KEY_STEPS: Final = (
     "run `watchword leave --force` in all containers, create a key with `watchword key new`, store it as kek in their"
@@ -41,7 +42,7 @@ def complete_arguments(layout: Layout, arguments: RestoreArguments) -> RestoreAr
         return arguments
     # `docker compose run` starts the command in the place of `watchword container`. It then only writes the node.
     has_key = bool(arguments.keks or arguments.recovery_key or os.environ.get(KEK_VARIABLE)) and not arguments.kit
-    is_alone = (has_key or bool(arguments.directory)) and not layout.control.exists()
+    is_alone = (has_key or bool(arguments.directory)) and not exists(layout.control)
     node = node_options(layout, layout.own).node
     for option, given, required in (
         ("address", arguments.address, node.client),

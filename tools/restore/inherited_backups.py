@@ -2,6 +2,7 @@
 
 import os
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 
 import msgspec
@@ -11,6 +12,7 @@ from cluster.node.bootstrap import CONFIGURATION_FILE, NewNode
 from cluster.node.configuration.options import SITE_BACKUPS, load_configuration
 from cluster.node.errors import NodeError
 from tools.restore.trails import renamed_directories
+from watchword.paths import PathUnreadable, exists
 
 _HEADING = "# `watchword restore` has copied this from the former node. [backups] in watchword.toml takes its place.\n"
 
@@ -29,7 +31,7 @@ def find_inherited_backups(node: NewNode, directory: Path, source: Path | None, 
             continue
         if not is_of_cluster or (former.options.name, former.client) != (node.name, node.client):
             continue
-        if former.backups is None or (former_directory / SITE_BACKUPS).exists():
+        if former.backups is None or exists(former_directory / SITE_BACKUPS):
             return ""
         table = msgspec.to_builtins(former.options.backups) | {"directory": os.path.realpath(former.backups)}
         return _HEADING + tomli_w.dumps({"backups": table})
@@ -40,4 +42,5 @@ def _list_former_directories(directory: Path, source: Path | None) -> Iterator[P
     if source is not None:
         yield source
         yield source.parent  # the source may be a node's data file
-    yield from renamed_directories(directory)
+    with suppress(PathUnreadable):  # the search for later data reports it, and the report says where backups go
+        yield from renamed_directories(directory)

@@ -45,6 +45,7 @@ from datastore.errors import Damaged, ForeignFile, NewerFormat, WrongKey
 from datastore.header import Identity
 from datastore.recipients import OpeningKeys
 from tools.times import moment
+from watchword.paths import exists, is_file
 
 BATCH_FILES: Final = 1_000
 BATCH_BYTES: Final = 64 << 20
@@ -303,7 +304,7 @@ class OffsiteFetcher:
                 self._move_to_target(piece, archive_name(start.identity, piece.points[0].index, piece.end.index))
 
     def _move_to_target(self, piece: LogFile, name: str) -> None:
-        if Path(piece.path).exists() and not (self._target / name).exists():
+        if exists(Path(piece.path)) and not exists(self._target / name):
             Path(piece.path).rename(self._target / name)
 
     def _find_newest_backup(
@@ -400,7 +401,7 @@ class OffsiteFetcher:
         self._store.get(batch, self._incoming)
         for stored in batch:
             path = self._incoming / stored.local_name
-            if not path.is_file() or (path.stat().st_size, int(path.stat().st_mtime)) != (stored.size, stored.stored_s):
+            if not is_file(path) or (path.stat().st_size, int(path.stat().st_mtime)) != (stored.size, stored.stored_s):
                 raise DataRefusedError(
                     f"{stored.name} has changed since it was listed; make sure that no machine or intruder still writes"
                     " there, and run the command again"

@@ -31,7 +31,7 @@ from cluster.state.clients.reads import issuing_key
 from cluster.state.core.names import parse_address
 from cluster.state.members import reads as member_reads
 from datastore.backups.files import BackupFiles
-from datastore.errors import DatastoreError
+from datastore.errors import DatastoreError, StorageFailed
 from datastore.header import header_of
 from tools.install import kit_offsite, kits
 from tools.restore.offsite_fetcher import FetchResult, is_of_cluster
@@ -281,7 +281,7 @@ class _FolderWatch:
     def run(self) -> None:
         if self._folder is None:
             return
-        with suppress(DatastoreError):
+        try:
             first = self._first_listing or FolderListing.of(self._folder)
             while True:
                 latest = FolderListing.of(self._folder)
@@ -291,8 +291,14 @@ class _FolderWatch:
                 if self.added or latest.listed_s >= first.listed_s + WATCH_S:
                     return
                 time.sleep(POLL_S)
+        except DatastoreError:
+            self.is_listed = False  # the report must not say that nobody writes there
 
     def _is_own(self, path: str) -> bool:
-        with suppress(DatastoreError):
+        """Raises StorageFailed if the file can't be read, so that it may be this cluster's."""
+        try:
             return header_of(BackupFiles(), path).identity.cluster_id == self._cluster_id
-        return False
+        except StorageFailed:
+            raise
+        except DatastoreError:
+            return False  # it has gone, or is no file of Watchword

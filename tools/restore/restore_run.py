@@ -39,6 +39,7 @@ from tools.restore.trails import copy_audit_trails
 from tools.session import Session
 from watchword.errors import InvalidArgument, ProfileError
 from watchword.incarnation import IncarnationMemory
+from watchword.paths import exists
 from watchword.profile import INCARNATION_SUFFIX
 
 
@@ -236,7 +237,7 @@ def _load_keys(session: Session, arguments: RestoreArguments, directory: Path, *
     """Load the keys that open the source. The first key-encryption key among them also seals the restored node."""
     given = list(arguments.keks)
     development_kek = directory.parent / development_layout.KEK_FILE
-    if not given and in_development and KEK_VARIABLE not in os.environ and development_kek.exists():
+    if not given and in_development and KEK_VARIABLE not in os.environ and exists(development_kek):
         given = [development_kek]
     paths = given if arguments.recovery_key and not given else sources(given, os.environ, session)
     if arguments.recovery_key is not None:

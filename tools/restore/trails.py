@@ -14,11 +14,15 @@ from cluster.node.events.trail import DIRECTORY, number_of
 from cluster.state.apply import State
 from cluster.state.members.origins import origins_of
 from datastore.folder_owner import mode_of
+from watchword.paths import PathUnreadable, is_dir, is_file, list_matching
 
 
 def renamed_directories(directory: Path) -> list[Path]:
-    """List what was renamed to `directory`.SUFFIX, as `watchword leave` does it, newest first."""
-    return sorted(directory.parent.glob(f"{glob.escape(directory.name)}.*"), reverse=True)
+    """List what was renamed to `directory`.SUFFIX, as `watchword leave` does it, newest first.
+
+    Raises PathUnreadable.
+    """
+    return list_matching(directory.parent, f"{glob.escape(directory.name)}.*")[::-1]
 
 
 def copy_audit_trails(directory: Path, source: Path | None, restored: State) -> list[str]:
@@ -26,10 +30,14 @@ def copy_audit_trails(directory: Path, source: Path | None, restored: State) -> 
 
     Returns lines for the report. A trail that can't be copied never fails the restore.
     """
-    former_nodes = renamed_directories(directory)
+    lines = []
+    try:
+        former_nodes = renamed_directories(directory)
+    except PathUnreadable as error:
+        former_nodes = []
+        lines.append(f"warning: {error.filename} was not searched for audit trails: {error.strerror}")
     if source and stat.S_ISDIR(mode_of(source / DIRECTORY, follow=False)):
         former_nodes.insert(0, source)
-    lines = []
     for former in former_nodes:
         try:
             for name, files in _find_trails(former, restored):
@@ -44,7 +52,7 @@ def copy_audit_trails(directory: Path, source: Path | None, restored: State) -> 
 def _has_trail(directory: Path, name: str) -> bool:
     """Whether the node has this trail. An earlier restore may have kept it under another number."""
     any_number = f"{KEPT_PREFIX}*-{glob.escape(name.rpartition('-')[2])}"
-    return any(directory.glob(any_number if name.startswith(KEPT_PREFIX) else glob.escape(name)))
+    return any(list_matching(directory, any_number if name.startswith(KEPT_PREFIX) else glob.escape(name)))
 
 
 def _find_trails(former: Path, restored: State) -> Iterator[tuple[str, list[Path]]]:
@@ -52,8 +60,8 @@ def _find_trails(former: Path, restored: State) -> Iterator[tuple[str, list[Path
     identity = restored.identity
     counters = {origin.from_incarnation: origin.from_counter for origin in origins_of(restored).values()}
     trails = (former / DIRECTORY, *list_earlier_trails(former).values(), *list_imported_trails(former))
-    for trail in filter(Path.is_dir, trails):
-        files = sorted(path for path in trail.iterdir() if number_of(path.name) is not None and path.is_file())
+    for trail in filter(is_dir, trails):
+        files = sorted(path for path in trail.iterdir() if number_of(path.name) is not None and is_file(path))
         if not files:
             continue
         with open(files[0], "rb", opener=_open_privately) as file:

@@ -41,6 +41,7 @@ from tools.restore.trails import copy_audit_trails
 from tools.session import Session
 from tools.times import moment
 from watchword.errors import FailedPrecondition
+from watchword.paths import exists
 
 NEW_KEY_WARNING: Final = (
     "the site's latest data has another key-encryption key than the given one, so the restored site gets a new key;"
@@ -105,7 +106,7 @@ def restore_machine(session: Session, arguments: RestoreArguments) -> int:
 def _build_report(host: Host, arguments: RestoreArguments, record: _RestoreRecord, started: _StartResult) -> Report:
     document = record.document
     details = host.node / DETAILS_FILE
-    file = str(details) if details.exists() else None
+    file = str(details) if exists(details) else None
     tasks = [KEEP_FORMER_NODES_OFF if host.container else STOP_FORMER_NODES]
     if arguments.recovery_key:
         tasks.append(make_authenticity_task(document))

@@ -15,6 +15,7 @@ from tools.site.conversion import Content, Source, essential
 from tools.site.secrets import value_in
 from tools.unit_credentials import credential_file
 from watchword.errors import InvalidArgument
+from watchword.paths import exists, is_dir
 from watchword.text_files import UnusableFile
 from watchword.toml_files import option_problem, options_in
 
@@ -65,8 +66,8 @@ def read_source(file: Path, credentials: Path) -> Source:
 
 
 def _data_in(path: Path, option: str) -> bytes:
-    if path.exists() and path.is_dir() != (option in schema.FOLDERS):
-        raise InvalidArgument(f"{path} is {'a' if path.is_dir() else 'not a'} folder", advice="correct it")
+    if exists(path) and is_dir(path) != (option in schema.FOLDERS):
+        raise InvalidArgument(f"{path} is {'a' if is_dir(path) else 'not a'} folder", advice="correct it")
     # An agent follows no $INCLUDE, so the included lines of a dictionary are copied in.
     data = "".join(f"{line.text}\n" for line in lines_of(path)).encode() if option == "dictionaries" else value_in(path)
     if not data.strip() or len(data) > FILE_BYTES_MAX:

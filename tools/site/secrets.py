@@ -12,6 +12,7 @@ from tools.session import Session, command, group
 from tools.site.files import read_file
 from tools.times import moment
 from watchword.errors import InvalidArgument, NotFound
+from watchword.paths import is_dir
 
 secret = group("secret", "Passwords, keys and files that the site file names.")
 
@@ -27,7 +28,7 @@ def value_in(path: Path) -> bytes:
     from frontends.site import folders
 
     try:
-        return folders.pack_folder(path) if path.is_dir() else read_file(path)
+        return folders.pack_folder(path) if is_dir(path) else read_file(path)
     except OSError as error:
         raise InvalidArgument(f"{path} can't be read ({error.strerror})", advice="check its permissions") from error
 

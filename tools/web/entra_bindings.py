@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Final
 from tools.session import Session
 from tools.site.local import options_file
 from watchword.errors import AlreadyExists
+from watchword.paths import exists
 
 if TYPE_CHECKING:
     from frontends.entra.graph import Account
@@ -21,7 +22,7 @@ _USE_IT: Final = f'add people_file = "secret:{NEW_SECRET}" to the application wi
 
 
 def write_file(path: Path, tenant: str, found: Accounts) -> None:
-    contents = _merge_bindings(path if path.exists() else None, tenant, found)
+    contents = _merge_bindings(path if exists(path) else None, tenant, found)
     making = path.with_name(f"{path.name}.making")
     with making.open("wb") as file:
         file.write(contents)

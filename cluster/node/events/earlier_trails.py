@@ -27,6 +27,7 @@ from cluster.services.audit.event_source import EARLIER, EventPage, EventPlace, 
 from cluster.state.core.records import ClusterIdentity
 from cluster.state.members.origins import old_side_until_ms
 from cluster.state.members.records import Origin
+from watchword.paths import list_matching
 
 KEPT_PREFIX: Final = "incarnation-"
 
@@ -38,7 +39,10 @@ def kept_name(counter: int, incarnation_id: str) -> str:
 
 def list_earlier_trails(node_directory: Path) -> dict[str, Path]:
     """The trails that can be read, by `N-ID`, newest first."""
-    trails = {each.name.removeprefix(KEPT_PREFIX): each / DIRECTORY for each in node_directory.glob(f"{KEPT_PREFIX}*")}
+    trails = {
+        each.name.removeprefix(KEPT_PREFIX): each / DIRECTORY
+        for each in list_matching(node_directory, f"{KEPT_PREFIX}*")
+    }
     names = sorted(filter(EARLIER.fullmatch, trails), key=_order, reverse=True)
     return {name: trails[name] for name in names if _is_readable(trails[name])}
 

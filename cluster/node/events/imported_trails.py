@@ -16,6 +16,7 @@ from cluster.node.events.lines import WHOLE, Line
 from cluster.node.events.pages import Search
 from cluster.node.events.trail import DIRECTORY, number_of
 from cluster.services.audit.event_source import EventPage, EventPlace, FilePart, Missing, Wanted
+from watchword.paths import is_file, list_matching
 
 IMPORTED: Final = re.compile(r"imported-(?P<incarnation>[0-9a-f]{8})-[0-9a-f]{8}")
 PART_BYTES: Final = 512 * 1024
@@ -29,15 +30,17 @@ def imported_name(begin: Line) -> str:
 
 def list_imported_trails(node_directory: Path) -> dict[Path, str]:
     """The imported trails, each with the beginning of its incarnation's ID."""
-    matches = (IMPORTED.fullmatch(each.name) for each in sorted(node_directory.glob("imported-*")))
+    matches = (IMPORTED.fullmatch(each.name) for each in list_matching(node_directory, "imported-*"))
     return {node_directory / match[0] / DIRECTORY: match["incarnation"] for match in matches if match}
 
 
 def file_parts(folder: Path) -> Iterator[FilePart]:
     """The files of a trail, or of all trails in a node's directory. Raises OSError."""
-    paths = [path for pattern in ("*", "*/*", f"*/{DIRECTORY}/*") for path in folder.glob(pattern)]
+    inner = [each for each in list_matching(folder) if each.name != "lost+found"]  # only root may list that
+    folders = (folder, *inner, *(each / DIRECTORY for each in inner))
+    paths = [path for each in folders for path in list_matching(each)]
     for path in sorted(paths):
-        if number_of(path.name) is not None and path.is_file():
+        if number_of(path.name) is not None and is_file(path):
             with open(path, "rb", opener=lambda name, flags: os.open(name, flags | os.O_NOFOLLOW)) as file:
                 offset = 0
                 while data := file.read(PART_BYTES):

@@ -8,6 +8,7 @@ from pathlib import Path
 from cluster.node.events.lines import CHAIN_START
 from cluster.node.events.scan import Scan, scan
 from cluster.node.events.trail import number_of
+from watchword.paths import is_dir
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,7 +43,7 @@ def files_of(paths: Sequence[Path]) -> list[Path]:
     """
     files: list[Path] = []
     for path in paths:
-        if path.is_dir():
+        if is_dir(path):
             files += [path / name for name in sorted(os.listdir(path)) if number_of(name) is not None]
         else:
             files.append(path)

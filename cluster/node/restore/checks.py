@@ -16,6 +16,7 @@ from cluster.state.clients import reads as client_reads
 from cluster.state.clients.reads import operators
 from cluster.state.members.trials import trial_of
 from datastore.files import Files
+from watchword.paths import is_dir
 
 
 def check_restore(recovered: RecoveredState, plan: RestorePlan, now_ms: int) -> None:
@@ -31,14 +32,14 @@ def check_directory_is_free(files: Files, directory: Path) -> None:
     `watchword restore` also calls this function before it reads the source, which can take minutes.
     """
     if files.exists(str(directory)):
-        if directory.is_symlink() or not directory.is_dir():
+        if directory.is_symlink() or not is_dir(directory):
             raise DirectoryError(f"{directory}: is not a directory; specify another one with --dir NODE_DIR")
         if files.list(str(directory)):
             raise DirectoryError(
                 f"{directory}: is not empty, and restore never overwrites files; specify a new directory with --dir"
                 " NODE_DIR, or move the files elsewhere"
             )
-    if not directory.parent.is_dir():
+    if not is_dir(directory.parent):
         raise DirectoryError(f"{directory.parent}: is not a directory; create it first: mkdir {directory.parent}")
 
 

@@ -24,6 +24,7 @@ from datastore.files import Files
 from datastore.header import Identity
 from datastore.journal_recovery import RecoveredLog, read_log
 from datastore.wrapping import KeyUnwrapper
+from watchword.paths import exists
 
 
 @dataclass(frozen=True, slots=True)
@@ -174,7 +175,7 @@ def recovery_options(
     options: list[str] = []
     # If the journal ends before the newest copy, it is an older one, and lacks acknowledged entries.
     if examined.problems and newest.goes_on and newest.path != current:
-        set_aside = f"mv {current} {current}{aside_suffix(now_ms)} && " if current.exists() else ""
+        set_aside = f"mv {current} {current}{aside_suffix(now_ms)} && " if exists(current) else ""
         options.append(
             f"nothing is lost with {newest.path} (entry {newest.index}), since the journal holds all later entries:"
             f" {set_aside}mv {newest.path} {current} && {start}"
@@ -237,7 +238,7 @@ def _advise_recovery_from_peers(configuration: Path) -> str:
 
 def advise_on_interrupted_recovery(directory: Path, configuration: Path) -> list[str]:
     """Return the instruction to finish an interrupted recovery, or an empty list if there is none."""
-    if not (directory / RECOVERING).exists():
+    if not exists(directory / RECOVERING):
         return []
     return [f"a recovery was interrupted; finish it: watchword node recover --dir {configuration.parent}"]
 
