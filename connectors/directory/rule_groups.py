@@ -18,7 +18,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from cluster.state.rules.records import GROUP_CHARACTERS_MAX, MISSES_UNTIL_GONE
+from cluster.state.rules.records import GROUP_CHARACTERS_MAX, MISSES_UNTIL_GONE, TOO_MANY_FOREIGN
 from cluster.state.users.fields import FOREIGN, POSSIBLY
 from connectors.directory import group_entries
 from connectors.directory.cluster import all_known, list_known_users_among, memberships_among, stored_memberships
@@ -45,7 +45,7 @@ ALL_FOREIGN_BYTES_MAX: Final = 256_000
 # Why a group may have members that were not found.
 INCOMPLETE: Final = {
     Trouble.HIDDEN_MEMBERS: "the directory hides members; let the account read all members and nested groups",
-    Trouble.OTHER_DOMAIN: "its members from other domains don't count; name one group from each domain",
+    Trouble.OTHER_DOMAIN: "it has too many members from other domains; name one group from each domain",
     Trouble.WELL_KNOWN: "a member such as Authenticated Users counts as nobody; add Domain Users instead",
 }
 
@@ -324,6 +324,8 @@ def _pass_on_foreign(result: _Read) -> None:
                 bound.foreign[:] = sorted(foreign)
                 left -= size
                 result.found[name] = GroupMembers(members.entries, others, listed=members.listed)
+            else:
+                bound.foreign[:] = [TOO_MANY_FOREIGN]
 
 
 def _report(found: Mapping[str, Found], before: Mapping[str, RuleGroup]) -> list[RuleGroup]:
@@ -356,5 +358,7 @@ def _report(found: Mapping[str, Found], before: Mapping[str, RuleGroup]) -> list
 def _foreign_report(name: str, members: Found, before: Mapping[str, RuleGroup]) -> list[RuleGroup]:
     """Only a group with hidden members is reported as unknown, which makes all users possible members."""
     if isinstance(members, GroupMembers):
-        return [RuleGroup(name=name, known=not members.has_hidden, members=members.resolved)]
+        leads_on = any(each.trouble is Trouble.OTHER_DOMAIN for each in members.problems)
+        problem = "nested in a third domain" if leads_on else ""
+        return [RuleGroup(name=name, known=not members.has_hidden, members=members.resolved, problem=problem)]
     return [before[name]] if name in before else []

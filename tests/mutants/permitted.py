@@ -1,6 +1,6 @@
 """Mutants for permitted groups, and for the review of a change."""
 
-from cluster.services.rules import comparing, group_checks, population
+from cluster.services.rules import comparing, population, restrictions
 from cluster.services.site import permitted_groups
 from cluster.state.browsers import finishing
 from cluster.state.challenges import challenge_ends
@@ -16,6 +16,8 @@ _RULES, _REVIEW = "rules/test_permitted_groups.py::test_", "rules/test_review.py
 _UNKNOWN, _ESCAPED = "rules/test_unknown_applications.py::test_", "has escaped the restriction"
 _CONSOLE = "console/test_permitted_groups.py::test_"
 _OUTSIDER, _WRONG = "an outsider got in", "the review differs"
+RESTRICTS, _RESTRICTIONS = "a restriction restricts, or is refused", "rules/test_restrictions.py::test_"
+_ACCEPTED = "DID NOT RAISE.*InvalidArgument"
 
 # fmt: off
 MUTANTS = (
@@ -43,9 +45,20 @@ MUTANTS = (
          ("unknown-beside-rules", unknown_applications.has_restriction, "& ~index.reporting", "& 0", _ESCAPED)),
     *_of(ONLY, f"{_UNKNOWN}a_script_must_confirm_that_front_ends_are_rejected",
          ("unknown-unconfirmed", reviews.rejects_front_ends, '"front_ends_rejected"', '""', "nobody was asked")),
-    *_of("a denial denies somebody", f"{_UNKNOWN}a_new_denial_of_an_unknown_group_is_refused",
-         ("denial-of-unknown-group", group_checks.check_new_denials, "text in present", "True",
-          "DID NOT RAISE.*InvalidArgument")),
+    *_of(RESTRICTS, f"{_RESTRICTIONS}a_new_restriction_of_an_unknown_name_is_refused[methods-group]",
+         ("restriction-of-unknown-group", restrictions._check_users_and_groups, "group in missing_groups", "False",
+          _ACCEPTED)),
+    *_of(RESTRICTS, f"{_RESTRICTIONS}a_new_restriction_of_an_unknown_name_is_refused[deny-user]",
+         ("restriction-of-unknown-user", restrictions._check_users_and_groups, "is None and", "is None and False and",
+          _ACCEPTED)),
+    *_of(RESTRICTS, f"{_RESTRICTIONS}a_new_restriction_of_an_unknown_name_is_refused[plain-application]",
+         ("restriction-of-unknown-application", restrictions.check_new_entries, "not in seen", "in ()", _ACCEPTED),
+         ("restriction-without-results", restrictions.list_restricting, "not _grants(rule) or ", "", _ACCEPTED)),
+    *_of(RESTRICTS, f"{_RESTRICTIONS}an_application_is_known_from_the_site_file_a_stored_rule_or_a_recent_sign_in",
+         ("restriction-of-display-name", restrictions.check_new_entries, "seen -=", "_ =", _ACCEPTED)),
+    *_of(RESTRICTS, f"{_RESTRICTIONS}a_file_with_a_renamed_users_former_name_is_refused",
+         ("restriction-of-former-name", restrictions._list_stored_entries, "current.startswith(DELETED)", "True",
+          _ACCEPTED)),
     *_of(WAITS, f"{_RULES}a_change_waits_until_its_groups_are_read_and_an_outage_changes_nothing",
          ("permitted-at-once", permitted.store, "if is_new or", "if True or", "only an existing application waits"),
          ("permitted-new-waits", permitted.store, "if is_new or", "if", "only an existing application waits"),

@@ -448,12 +448,12 @@ class AccessHistory:
         return str(written(self._folder / "change.toml", tomli_w.dumps(tables)))
 
     async def _run(self, *words: str, connector_runs: bool = True) -> dict[str, Any] | None:
-        """The command's answer. None if it has refused an ambiguous name, or a denial of a group that is missing."""
+        """The command's answer. None if it has refused an ambiguous name, or a restriction of one that is unknown."""
         self._printed()
         async with self._with_connector(connector_runs):
             code = await self.org.command(*words, "--yes", "--json")
         out, errors = self._printed()
-        if code and "revert" not in words and ("GROUP_AMBIGUOUS" in errors or "would deny no one" in errors):
+        if code and "revert" not in words and ("GROUP_AMBIGUOUS" in errors or "would restrict no one" in errors):
             return None
         assert code == 0, errors
         answer = json.loads(out)

@@ -8,6 +8,7 @@ import pytest
 
 from frontends.site import texts
 from tests.support.rules.examples import rule
+from tests.support.rules.front_end_names import introduce_applications
 from tests.support.rules.organization import Organization, organization
 from tests.support.services.site import RecordingNode
 from tools.cluster.settings import settings_document
@@ -26,6 +27,7 @@ async def test_from_the_dry_run_to_the_explanation(org: Organization, tmp_path: 
 
     await org.add("anna", group="vpn")
     await org.add("new", token=False, group="vpn")
+    await introduce_applications(org.frontend, ONE_GROUP)
     file = tmp_path / "rules.toml"
     file.write_text(ONE_GROUP, encoding="utf-16", newline="\r\n")  # as PowerShell writes it
     tried = await document("apply", str(file), "--dry-run")

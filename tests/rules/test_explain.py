@@ -80,7 +80,7 @@ async def test_explain_agrees_with_every_front_end(org: Organization, paths: Pat
         rules = some_continuing(Random(number), rules) if number % 2 else rules
         rules = [where_addresses_are_known(each) if "networks" in each else each for each in rules]
         rules.append({"name": "Known", "action": "require", "applications": APPLICATIONS, "until": org.date(-1)})
-        await org.apply(tomli_w.dumps({"rules": rules}))
+        await org.apply_unchecked(tomli_w.dumps({"rules": rules}))
         for application in APPLICATIONS:
             user = random.choice(list(GROUPS))
             has_networks = any("networks" in each for each in rules)

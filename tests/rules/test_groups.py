@@ -31,7 +31,7 @@ async def test_groups_are_followed_and_keep_their_members_while_unreadable(org: 
             warnings = (await org.operator.get_rules(only_warnings=True)).warnings
             return await connector.list_memberships("directory"), [each.subject for each in warnings]
 
-        await org.apply(rule(f'groups = ["vpn", "CN=wiki,{BASE}", "only a label"]'))
+        await org.apply_unchecked(rule(f'groups = ["vpn", "CN=wiki,{BASE}", "only a label"]'))
         members = {"anna": {"vpn"}, "ben": {"vpn"}, "carl": {f"cn=wiki,{BASE}"}}
         assert await follow() == (members, [])
         assert not (await org.operator.list_users()).users

@@ -263,7 +263,7 @@ def failures(org: Organization, user: str) -> tuple[int, ...]:
 
 async def test_without_a_password_no_phone_rings_and_no_rule_exempts(org, route):
     await hire(org, "anna", "intern")
-    await org.apply(RULES)
+    await org.apply_unchecked(RULES)
     shop, draw = await caller_of(org, route, SHOP), random.Random(route)
     answers = set()
     for user, method, _ in product(("anna", "intern", "nobody"), ("Challenges/Assess", "Challenges/Begin"), range(4)):
@@ -292,7 +292,7 @@ async def test_without_a_password_failures_count_apart(org, route):
 async def test_after_a_password_rules_exempt_and_phones_ring(org):
     await hire(org, "anna", "intern")
     await org.add("new", token=False)
-    await org.apply(RULES)
+    await org.apply_unchecked(RULES)
     await org.manage(CHECKED)
     shop, from_home = org.client(await certificate(org)), AccessContext(user_address="192.0.2.7")
     assert (await shop.assess("intern", access=from_home)).kind == "ACCEPT"
@@ -436,7 +436,7 @@ async def test_wrong_options_change_nothing(org, words, tmp_path, monkeypatch):
 
 async def test_the_review_and_the_report_know_programs(org, capsys, tmp_path):
     await hire(org, "anna", "intern")
-    await org.apply(RULES)
+    await org.apply_unchecked(RULES)
     (file := tmp_path / "site.toml").write_text(SHOP)
     await answer(org, capsys, "site", "apply", str(file))
     await certificate(org)

@@ -53,7 +53,7 @@ async def test_what_passes_with_a_hidden_fact_passes_with_every_value(org: Organ
     for number in range(rounds):
         rules = random_rules(random, 0.15)
         rules = some_continuing(Random(number), rules) if number % 2 else rules
-        await org.apply(tomli_w.dumps({"rules": rules}), at_once=True)
+        await org.apply_unchecked(tomli_w.dumps({"rules": rules}), at_once=True)
         hidden, shown = random.sample(GROUPS, 2)
         own, found = [shown] * random.randint(0, 1), {}
         for is_member in (None, False, True):
@@ -106,7 +106,7 @@ async def test_rules_follow_users_through_renames_and_end_with_them(org: Organiz
     for step in range(rounds * 4):
         if step % 20 == 0:
             model = Model(rules := random_rules(random, 0.8), people)
-            await org.apply(tomli_w.dumps({"rules": rules}), at_once=True)
+            await org.apply_unchecked(tomli_w.dumps({"rules": rules}), at_once=True)
         free = [each for each in NAMES if each not in people]
         kind = random.choice(["add"] * 2 * (len(people) < 4) + ["rename", "rename", "delete", "show"] * bool(people))
         name, unmentioned = random.choice(free if kind == "add" else sorted(people)), f"user-{step}"

@@ -272,7 +272,7 @@ async def test_a_gateways_options_admit_more_where_a_rule_stops_matching(org, be
     await org.add("anna")
     vpn = {"kind": "radius", "password": "ldap", "require_user_match": False, "remember_call_s": 60}
     await org.manage(tomli_w.dumps({"applications": {"vpn": vpn}}), radius=["vpn"], directory=[])
-    await org.apply(before, at_once=True)
+    await org.apply_unchecked(before, at_once=True)
     await (await Connector.of(org)).store_groups({"temp": ["temps"]}, ["temps"])
     changes = (await org.apply(after, dry_run=True)).review.changes
     assert [each.option for each in changes if each.gain] == options, "an option was overlooked"

@@ -52,6 +52,7 @@ def test_a_wrong_file_is_refused_with_the_rule_and_the_cause(text: str, words: s
 
 
 async def test_a_refused_file_and_a_dry_run_change_nothing(org: Organization) -> None:
+    await org.add("anna", group="VPN")
     await org.apply(VPN)
     with pytest.raises(errors.InvalidArgument, match='rule "One": action'):
         await org.apply(rule("action = 1"))
@@ -65,7 +66,7 @@ async def test_a_refused_file_and_a_dry_run_change_nothing(org: Organization) ->
 async def test_a_list_larger_than_a_request_survives_a_change_of_the_site_and_a_snapshot(org: Organization) -> None:
     text = "".join(rule(f"users = {[f'user-{n}-{m}' for m in range(40)]}", name=str(n)) for n in range(200))
     assert len(text) > 2 * 48 * 1024
-    await org.apply(text)
+    await org.apply_unchecked(text)
     org.node.now_ms += 3_600_000
     await org.manage()
     org.node.state = State.load(org.node.state.position, org.node.state.records())
@@ -97,7 +98,7 @@ async def test_the_dry_run_names_what_is_probably_a_mistake(org: Organization) -
         + rule(vpn, 'groups = ["vpn", "vnp"]', 'methods = ["passkey"]', name="Passkeys")
         + rule('applications = ["wkii", "portal"]', 'action = "skip"', "until = 2020-01-01", name="Ended")
     )
-    found = (await org.apply(text, dry_run=True)).warnings
+    found = (await org.apply_unchecked(text, dry_run=True)).warnings
     assert [
         (each.kind, each.rule, each.subject, each.users) for each in found if each.subject != "wkii" or each.rule
     ] == [

@@ -10,7 +10,6 @@ from tests.support.rules.examples import BY_PHONE, rule
 from tests.support.rules.organization import DAY_MS, WRONG
 from tests.support.rules.permitting import permit
 from tools.main import run
-from watchword import errors
 from watchword.access import AccessContext
 
 UNKNOWN = "UNKNOWN_APPLICATION"
@@ -159,24 +158,3 @@ async def test_a_script_must_confirm_that_front_ends_are_rejected(org, tmp_path,
     assert "unknown application" in printed.out
     assert "--application" in printed.err
     assert await verify("--application", "payroll") == 0
-
-
-def denying(group):
-    return rule(f'groups = ["{group}"]', 'action = "deny"')
-
-
-@pytest.mark.parametrize("dry_run", [True, False])
-@pytest.mark.parametrize("group", ["local:Contracters", "Contracters", "directory:Contractors"])
-async def test_a_new_denial_of_an_unknown_group_is_refused(org, group, dry_run):
-    await org.add("bob", group="Contractors")
-    await org.apply(denying("local:Contractors"))
-    with pytest.raises(errors.InvalidArgument, match="would deny no one"):
-        await org.apply(denying(group), dry_run=dry_run)
-    assert await org.verify("bob", "vpn") == "RULE_DENIED"
-
-
-async def test_a_denied_group_that_has_lost_its_members_does_not_prevent_other_changes(org):
-    await org.add("bob", group="Contractors")
-    await org.apply(denying("Contractors"))
-    await org.operator.delete_user("bob")
-    await org.apply(denying("Contractors") + rule('groups = ["local:Later"]', name="Not a denial"))

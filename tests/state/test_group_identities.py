@@ -4,6 +4,7 @@ from random import Random
 
 import pytest
 
+from cluster.services.problems import groups as group_problems
 from cluster.state.core.results import Code
 from cluster.state.core.sourced_groups import SourcedGroup
 from cluster.state.rules import known_groups
@@ -15,6 +16,7 @@ from cluster.state.rules.records import (
     BOUND_NAMES,
     GROUP_NAMES,
     SILENT_MS,
+    TOO_MANY_FOREIGN,
     Action,
     BoundGroup,
     GroupReport,
@@ -23,6 +25,9 @@ from cluster.state.rules.records import (
 from cluster.state.settings.commands import SetSettings
 from cluster.state.users.commands import SetLocal, SetMembership, UnlockUser
 from cluster.state.users.fields import POSSIBLY
+from connectors.directory import rule_groups
+from connectors.directory.reading import GroupMembers
+from connectors.directory.users import Problem, Trouble
 from tests.released.releases import COMMAND_VERSIONS
 from tests.state.company import scoped_client
 from tests.state.grouped import MEMBER, OTHER, POSSIBLE, STRANGER, Grouped, rules_about
@@ -31,6 +36,7 @@ from tests.support.state.accounts import CLIENTS, HELPDESK
 from tests.support.state.fixtures import reloaded
 from tests.support.state.restored import restore
 from tests.support.state.site import PREFIX, needs_of
+from watchword.v1 import groups_pb2
 
 pytestmark = pytest.mark.timeout(900)
 NAMESAKE, CHANGED = "a namesake got what the name grants", "the upgrade changed a decision"
@@ -192,6 +198,7 @@ def test_members_from_another_domain_count_after_tightening():
     site.upgrade()
     site.members(OTHER, bea=(FOREIGN,))
     site.bind(BoundGroup("vpn", "1", foreign=("S-1-5-21-1-2-3-4",)))
+    site.as_connector(ReportGroups, (GroupReport("vpn"), GroupReport(FOREIGN, members=1)), lease=OTHER)
     assert site.decisions("bea") == STRANGER, CHANGED
     site.tighten()
     assert (site.decisions("bea"), site.decisions("ben")) == (MEMBER, STRANGER), "a foreign member was missed"
@@ -201,6 +208,54 @@ def test_members_from_another_domain_count_after_tightening():
     assert found == [MEMBER, POSSIBLE, STRANGER], "a foreign member was missed"
     site.bind(BoundGroup("vpn", "1"))
     assert site.decisions("bea") == STRANGER, "a directory joined another one's group by itself"
+
+
+def test_unresolved_members_from_other_domains_are_possible_members():
+    def possible_members():
+        found = {name: site.decisions(name) for name in ("dirk", "bea", "carl", "lena", "lokal")}
+        assert MEMBER not in found.values()
+        assert site.membership("directory:vpn", "bea", Purpose.CLAIM) == "NO", "sign-ins with claims are refused"
+        return " ".join(name for name, decisions in found.items() if decisions == POSSIBLE)
+
+    site, third = with_users(), "directory-c"
+    site.leases[third] = site.leases[OTHER]
+    site.take_leases()
+    site.synchronized("bea", OTHER)
+    site.synchronized("carl", third)
+    site.user("lokal")
+    site.ok(SetLocal("lokal", True))
+    site.report(lease=OTHER)
+    site.report(lease=third)
+    site.report("vpn")
+    site.apply(rules_about("directory:vpn"))
+    site.bind(BoundGroup("vpn", "1", foreign=("S-1-5-21-1-2-3-4",)))
+    assert possible_members() == "bea carl lena", "a foreign member escaped"
+
+    for lease in (OTHER, third):  # the member's domain isn't configured
+        site.as_connector(ReportGroups, (GroupReport(FOREIGN),), lease=lease)
+    assert possible_members() == "lena", "a foreign member escaped, or a whole domain is kept out"
+    (problem,) = group_problems.problems(site.state, site.now_ms)
+    assert "restricts all users of no directory: add each domain" in problem.text
+
+    site.as_connector(ReportGroups, (GroupReport(FOREIGN, problem="nested in a third domain"),), lease=OTHER)
+    assert possible_members() == "carl lena", "a foreign member escaped"
+    site.as_connector(ReportGroups, (GroupReport(FOREIGN, members=1),), lease=OTHER)
+    assert possible_members() == ""
+
+    site.as_connector(ReportGroups, (GroupReport(FOREIGN),), lease=OTHER)
+    site.bind(BoundGroup("vpn", "1", foreign=(TOO_MANY_FOREIGN,)))
+    assert possible_members() == "bea carl lena", "a foreign member escaped"
+
+
+def test_a_connector_reports_the_members_that_nobody_can_resolve():
+    def foreign(count):
+        return GroupMembers([], tuple(Problem(f"S-1-5-21-1-2-3-{n}", Trouble.OTHER_DOMAIN, "") for n in range(count)))
+
+    found = {"few": foreign(1), "many": foreign(5_000), FOREIGN: foreign(1)}
+    read = rule_groups._Read(found, {name: groups_pb2.BoundGroup(name=name) for name in ("few", "many")})
+    rule_groups._pass_on_foreign(read)
+    assert [list(each.foreign) for each in read.bound.values()] == [["S-1-5-21-1-2-3-0"], [TOO_MANY_FOREIGN]]
+    assert [bool(each.problem) for each in rule_groups._report(read.found, {})] == [False, True, True]
 
 
 def test_what_a_connector_stores_has_limits_and_ends_with_its_directory():

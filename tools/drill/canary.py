@@ -36,7 +36,7 @@ async def sign_in(node: IsolatedNode, operator: Credentials, state: State) -> No
     otp = Otp(secrets.token_bytes(SECRET_BYTES), Algorithm.SHA1, 6)
     async with node.client(operator) as client:
         # The site's rules may deny the test user, and a site with permitted groups rejects unknown applications.
-        rules = f'[[rules]]\nname = "Drill"\napplications = ["{name}"]\n'
+        rules = f'[[rules]]\nname = "Drill"\napplications = ["{name}"]\nreport_only = true\n'
         await client.replace_rules(rules.encode(), (await client.get_rules()).revision)
         await client.add_user(name)
         await client.add_token(name, administration.TOKEN_TYPE_HOTP, secret=otp.secret, counter=FIRST_COUNTER)

@@ -8,7 +8,8 @@ from cluster.state.apply import State
 from cluster.state.core.sourced_groups import LOCAL, SourcedGroup
 from cluster.state.rules import group_uses, known_groups
 from cluster.state.rules.group_uses import USES, Use
-from cluster.state.rules.known_groups import GroupState, KnownGroups, foreign_name
+from cluster.state.rules.known_groups import GroupState, KnownGroups
+from cluster.state.rules.records import TOO_MANY_FOREIGN
 from watchword.problems import notice, warning
 from watchword.v1.problems_pb2 import SiteProblem
 
@@ -64,15 +65,19 @@ def _find_entry_problems(known: KnownGroups, group: SourcedGroup) -> Iterator[Si
     if bound.new_name:
         yield notice("group_renamed", f'the group "{group}" is now named "{bound.new_name}"', subject=str(group))
     if bound.foreign:
-        yield from _find_foreign_member_problems(known, group, len(bound.foreign))
+        yield from _find_foreign_member_problems(known, group)
 
 
-def _find_foreign_member_problems(known: KnownGroups, group: SourcedGroup, count: int) -> Iterator[SiteProblem]:
-    others = (SourcedGroup(each, foreign_name(group)) for each in known.directories if each != group.source)
-    reports = {each.source: known.reports[each] for each in others if each in known.reports}
+def _find_foreign_member_problems(known: KnownGroups, group: SourcedGroup) -> Iterator[SiteProblem]:
+    reports = known.list_foreign_reports(group)
     has = f'the group "{group}" has members from other domains'
-    if sum(each.members for each in reports.values()) < count:
-        text = f"{has} that don't count: add each domain as [directories.NAME], and let its account read them"
+    if known.has_unresolved_members(group):
+        advice = "add each domain as [directories.NAME], and let its account read them"
+        if TOO_MANY_FOREIGN in known.bound[group].foreign or any(each.problem for each in reports.values()):
+            advice = "they are too many, or nested through a third domain; nest them in one group of their own domain"
+        possible = [f"of {lease}" if lease else "of no directory" for lease in known.list_possible_foreigners(group)]
+        effect = f", so it restricts all users {' or '.join(possible)}" if possible else ""
+        text = f"{has} that are not known{effect}: {advice}"
     elif not known.is_strict:
         text = f"{has}, which count only once the cluster's version has risen"
     elif unresolved := [lease for lease, each in reports.items() if not each.is_known]:

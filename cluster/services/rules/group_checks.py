@@ -36,25 +36,6 @@ def check_groups(state: State, use: Use, texts: Iterable[str]) -> list[Finding]:
     return found
 
 
-def check_new_denials(state: State, index: RuleIndex) -> None:
-    """Refuse a list that newly denies a group which doesn't exist, because the users who were meant would get in.
-
-    A group that is denied already stays allowed, so that its deletion doesn't prevent other changes. Raises CallError.
-    """
-    present = _denied_groups(state.access_rules)
-    for text, rule in _denied_groups(index).items():
-        found = [] if text in present else findings(state, [Use.RULES], [text])
-        if any(each.state in {GroupState.MISSING, GroupState.GONE} for each in found):
-            problem = f'the rule "{rule}" would deny no one through the group "{text}", which does not exist'
-            advice = "correct the name, or first synchronize its directory, or add a member to a new local group"
-            raise CallError(ErrorKind.INVALID_FIELD, "file", problem, advice=advice)
-
-
-def _denied_groups(index: RuleIndex) -> dict[str, str]:
-    """The groups of the enforced rules that deny, each with the name of such a rule."""
-    return {group: rule.name for rule in index.rules_of(index.denying & ~index.reporting) for group in rule.groups}
-
-
 def findings(state: State, uses: Collection[Use], texts: Iterable[str]) -> list[Finding]:
     """A name that one of these uses has already keeps its meaning, so it is not ambiguous."""
     now_ms = state.position.stamp_ms

@@ -4,11 +4,10 @@ from collections.abc import Generator, Iterable, Iterator, Mapping, Sequence
 from itertools import islice
 from typing import Final
 
-from cluster.services.rules import at_gateways, group_checks
+from cluster.services.rules import at_gateways, group_checks, restrictions
 from cluster.services.rules.applications import Options, checks_password, has_address
 from cluster.services.rules.rule_file import DAY_MS, last_day
 from cluster.state.apply import State
-from cluster.state.core.names import fold_name
 from cluster.state.core.rule_index import RuleIndex
 from cluster.state.rules import enforcement, permitted, revisions
 from cluster.state.rules.deciding import decide
@@ -24,8 +23,8 @@ from cluster.state.rules.records import (
     Unenrolled,
 )
 from cluster.state.sessions.records import Proof
-from cluster.state.sign_in import tallies
 from cluster.state.users import named_users
+from cluster.state.users.fields import FOREIGN
 from cluster.state.users.records import USERS
 from watchword.gateway_exemptions import NO_EXEMPTIONS
 from watchword.v1.rules_pb2 import RuleWarning
@@ -48,7 +47,7 @@ def problems(state: State, now_ms: int) -> Iterator[RuleWarning]:
             yield RuleWarning(kind="ends_soon", rule=rule.name, text=text, from_ms=rule.until_ms)
     for lease, report in revisions.directories(state, now_ms).items():
         for group in report.groups:
-            if group.problem:
+            if group.problem and not group.name.startswith(FOREIGN):  # `problems.groups` reports the others
                 text = f'{lease} can\'t read all members of the group "{group.name}": {group.problem}'
                 yield RuleWarning(kind="group_unreadable", subject=group.name, text=text, detail=group.problem)
     for name, permission in permitted.permissions_by_application(state).items():
@@ -75,10 +74,8 @@ def review_list(
 ) -> Generator[None, None, list[RuleWarning]]:
     """The warnings about a new list. `applications` are the tables of the site file."""
     of_groups = list(islice(group_checks.rule_warnings(state, index), WARNINGS_MAX))
-    known = {*OWN_APPLICATIONS, *applications}
-    for hour_ms in tallies.hours_kept(now_ms, tallies.RECENT_HOURS):
-        known.update(fold_name(each.application) for each in tallies.list_for_hour(state, hour_ms))
-        yield
+    recent = yield from restrictions.list_recent_applications(state, now_ms)
+    known = {*OWN_APPLICATIONS, *applications, *recent}
     found: list[RuleWarning] = []
     current = named_users.current_names(state, revisions.latest(state).revision)
     for place, rule in enumerate(index.rules):

@@ -12,7 +12,7 @@ from cluster.services.core import fields
 from cluster.services.core.slices import run_in_slices
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import invalid
-from cluster.services.rules import dry_run, group_checks, group_reading, policies, population, traits
+from cluster.services.rules import dry_run, group_reading, policies, population, restrictions, traits
 from cluster.services.sign_in.hashing import HashPool
 from cluster.services.site import permitted_groups
 from cluster.services.site.site import activation_of
@@ -59,7 +59,7 @@ class Reviews:
             answer.still_reading = await group_reading.read(self._gateway, unread, request.request_id, context)
             return answer
         if index is not None:
-            group_checks.check_new_denials(after, index)
+            await restrictions.check_new_entries(after, index)
         if after is not state and not policies.is_settled(new, now_ms):
             interim = policies.policy_in_effect(after, now_ms)
             stages.append(await self._pool.run(lambda: population.sides_of(old, interim), 1))

@@ -13,7 +13,16 @@ from cluster.services.core import fields
 from cluster.services.core.refusals import raise_if_refused
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.errors import CallError, ErrorKind, invalid
-from cluster.services.rules import group_calls, group_checks, repeating, review, rule_file, time_zones, traits
+from cluster.services.rules import (
+    group_calls,
+    group_checks,
+    repeating,
+    restrictions,
+    review,
+    rule_file,
+    time_zones,
+    traits,
+)
 from cluster.services.rules.applications import Options, application_of, predict
 from cluster.services.rules.assessing import requirement_message, with_long_lock
 from cluster.services.rules.current_file import with_names
@@ -142,7 +151,7 @@ class RulesService(group_calls.GroupCalls):
             if not awaited and revisions.shuts_out_operators(state, index, state.position.stamp_ms):
                 raise CallError(ErrorKind.RULES_SHUT_OUT)
             return await self._reviews.answer(request, index, answer, context)
-        group_checks.check_new_denials(state, index)
+        await restrictions.check_new_entries(state, index)
         stored = (
             await self._store_parts(file, f"{request_id}/f", context),
             await self._store_parts(packed, f"{request_id}/r", context),

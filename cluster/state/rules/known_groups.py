@@ -19,6 +19,7 @@ from cluster.state.rules.records import (
     MEMBERSHIPS,
     MISSES_UNTIL_GONE,
     SILENT_MS,
+    TOO_MANY_FOREIGN,
     BoundGroup,
     BoundName,
     GroupReport,
@@ -272,6 +273,8 @@ class KnownGroups:
                 Membership.POSSIBLY if must_exist else _stored_membership(group, account, is_unread=self._expects_first)
             )
         found = self._as_foreigner(group, account, purpose)
+        if purpose is not Purpose.CLAIM and account.directory in self.list_possible_foreigners(group):
+            found = max(found, Membership.POSSIBLY)
         if _may_have(group.source, account, purpose):
             if must_exist and not self.is_read(group):
                 return Membership.POSSIBLY
@@ -289,6 +292,32 @@ class KnownGroups:
                 is_unresolved = directory.counts_for_own and part in self.reports and part not in self._known
                 found = max(found, _stored_membership(part, account, is_unread=is_unresolved))
         return found
+
+    def list_foreign_reports(self, group: SourcedGroup) -> dict[str, GroupReport]:
+        """What the other directories have resolved of a group's members from outside, by their leases."""
+        parts = (SourcedGroup(lease, foreign_name(group)) for lease in self.directories if lease != group.source)
+        return {part.source: self.reports[part] for part in parts if part in self.reports}
+
+    def has_unresolved_members(self, group: SourcedGroup) -> bool:
+        """Whether the group lists members from other domains for which no directory has accounted."""
+        bound = self.bound.get(group)
+        if bound is None or not bound.foreign:
+            return False
+        return sum(report.members for report in self.list_foreign_reports(group).values()) < len(bound.foreign)
+
+    def list_possible_foreigners(self, group: SourcedGroup) -> list[str]:
+        """The directories whose users may all be a group's unresolved members. "" stands for the users without one.
+
+        A directory that has looked for these members rules its users out, unless the members are too many to be
+        passed on, or one is a group that leads to a further domain, which its directory reports as a problem.
+        """
+        if self.command_version < features.FOREIGN_MEMBERS or not self.has_unresolved_members(group):
+            return []
+        reports = self.list_foreign_reports(group)
+        is_incomplete = TOO_MANY_FOREIGN in self.bound[group].foreign
+        leading_on = {lease for lease, report in reports.items() if report.problem}
+        others = (lease for lease, each in self.directories.items() if lease != group.source and each.counts_for_own)
+        return ["", *(lease for lease in others if is_incomplete or lease not in reports or leading_on - {lease})]
 
     def rules_of(self, index: RuleIndex, account: Account) -> tuple[int, int]:
         """The rules whose `groups` hold for the account, and the others whose `groups` may hold."""

@@ -27,6 +27,7 @@ PROBLEM_BYTES_MAX: Final = 200
 # A directory connector that has not reported for this long is considered removed, so new rules don't wait for it.
 SILENT_MS: Final = 7 * 24 * 3600 * 1000
 MISSES_UNTIL_GONE: Final = 2  # complete runs that don't find a group's permanent ID
+TOO_MANY_FOREIGN: Final = "*"  # in `BoundGroup.foreign`, in place of members that can't be listed
 BOUND_BYTES_MAX: Final = 1024 * 1024  # of all bindings of one directory
 PORTAL: Final = "portal"
 CONSOLE: Final = "console"

@@ -1,8 +1,11 @@
 """Logs at command version 15 that notice the checks of version 16 for sign-ins."""
 
+from cluster.state.core.records import Role
+from cluster.state.rules.commands import BindGroups, ReportGroups
+from cluster.state.rules.records import Action, BoundGroup, GroupReport, Rule
 from cluster.state.sessions.commands import OpenByCode
 from cluster.state.tokens.commands import ConfirmToken, DisableToken, ResyncToken
-from tests.support.state.accounts import PORTAL
+from tests.support.state.accounts import CLIENTS, PORTAL
 from tests.support.state.fixtures import hotp
 from tests.support.state.skipping import SHARED_CODE, SHARING_SECRETS, skip_codes
 
@@ -32,4 +35,19 @@ def two_tokens_show_one_code(site):
     site.verify("anna", SHARED_CODE)
 
 
-SCENARIOS = (a_recovery_has_skipped_many_codes, one_name_fails_often, two_tokens_show_one_code)
+def a_denied_group_has_a_member_from_an_unknown_domain(site):
+    lease = ("directory", site.network.epochs["directory"])
+    site.user("anna")
+    site.ok(ReportGroups(*lease, (GroupReport("leavers", exists=True),)), client=CLIENTS[Role.CONNECTOR])
+    site.set_rule(Rule("Denied", groups=("directory:leavers",), action=Action.DENY))
+    bound = BoundGroup("leavers", "1", foreign=("S-1-5-21-1-2-3-4",))
+    site.ok(BindGroups(*lease, (bound,)), client=CLIENTS[Role.CONNECTOR])
+    site.verify("anna", site.code("anna"))
+
+
+SCENARIOS = (
+    a_recovery_has_skipped_many_codes,
+    one_name_fails_often,
+    two_tokens_show_one_code,
+    a_denied_group_has_a_member_from_an_unknown_domain,
+)

@@ -9,10 +9,12 @@ from datetime import UTC, date, datetime
 from pathlib import Path
 from random import Random
 from typing import Any
+from unittest import mock
 
 from cluster.services.api_keys.api_keys import ApiKeysService
 from cluster.services.core.state_gateway import StateGateway
 from cluster.services.problems.services import find_state_problems
+from cluster.services.rules import restrictions
 from cluster.services.staff.console_sessions import ConsoleSessions
 from cluster.state.challenges.records import CHALLENGES
 from cluster.state.core.codec import pack
@@ -24,6 +26,7 @@ from cluster.state.site.programs import applications_by_service
 from cluster.state.site.records import SERVICE_ROLES
 from demo.telephones.passkey import Browser
 from factors.otp import Algorithm, Otp, code_at
+from tests.support.rules import front_end_names
 from tests.support.services.certificates import CLUSTER_ID, Leaf, client_uri
 from tests.support.services.direct_node import MEMBER_ID
 from tests.support.services.issuing import ROOT, ClusterAuthority
@@ -83,7 +86,13 @@ class Organization(Site):
         return self.node.state.settings.oath_pin == OathPin.REQUIRED
 
     async def apply(self, text: str, **options: Any) -> Any:
-        return await self.operator.replace_rules(text.encode(), (await self.operator.get_rules()).revision, **options)
+        """Replace the rules, at a site where their applications have had sign-ins."""
+        return await front_end_names.replace_rules(self.operator, self.frontend, text, **options)
+
+    async def apply_unchecked(self, text: str, **options: Any) -> Any:
+        """Store rules that restrict unknown users or groups, as earlier releases did, and as deletions leave them."""
+        with mock.patch.object(restrictions, "check_new_entries", mock.AsyncMock()):
+            return await self.apply(text, **options)
 
     async def warnings(self, text: str, kind: str) -> list[Any]:
         return [each for each in (await self.apply(text, dry_run=True)).warnings if each.kind == kind]
