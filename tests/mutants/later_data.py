@@ -5,7 +5,7 @@ from cluster.state import codes_used_later, restored_state
 from cluster.state.tokens import serial_numbers, used_codes
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
-from tools.restore import differences, history_finder, later_histories, preparation
+from tools.restore import differences, history_finder, later_histories, preparation, restore_run
 
 _FORGED = "a_forged_backup_hides_nothing_stops_nothing_and_moves_tokens_only_so_far"
 # fmt: off
@@ -92,5 +92,16 @@ MUTANTS = (
         ),
         f"{_FAILOVER}a_second_failover_takes_a_higher_number",
         "failover: ",
+    ),
+    Mutant(
+        "restore_without_a_place_for_the_key",
+        "a copy of a node's directory has no key to its data",
+        editing(
+            restore_run._choose_kek_spec,
+            "choose_kek_file(directory, None, arguments.write_kek).path",
+            "(arguments.write_kek or directory / 'kek.key')",
+        ),
+        Test("tests/tools/test_restore.py::test_with_the_recovery_key_alone_a_new_key_is_made"),
+        "beside the data",
     ),
 )

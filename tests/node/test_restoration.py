@@ -43,7 +43,6 @@ from cluster.state.users import reads as user_reads
 from datastore.backups.files import BackupFiles
 from datastore.errors import ForeignFile, InUse, StorageFailed
 from datastore.files import RealFiles
-from datastore.keys import new_kek
 from tests.node.failing_files import FailingFiles, Killed
 from tests.support.node.stopped import FILES, KEK, KEYS, NOW, SECOND, Stopped, stopped_node
 from tests.support.state.site import needs_of
@@ -145,13 +144,6 @@ def test_the_new_incarnation_is_higher_than_all_known_ones(recovered: RecoveredS
     assert made(replace(recovered, highest_incarnation=7), plan).identity.incarnation_counter == 8
     another = replace(plan, directory=plan.directory.with_name("another"), incarnation=12)
     assert made(recovered, another).identity.incarnation_counter == 12
-
-
-def test_a_new_key_is_written_if_the_old_one_is_lost(recovered: RecoveredState, plan: RestorePlan) -> None:
-    lost = replace(plan, kek=new_kek(os.urandom), kek_spec="file:kek.key", writes_kek=True)
-    made(recovered, lost)
-    assert opened(lost).keys.kek == lost.kek
-    assert (plan.directory / "kek.key").stat().st_mode & 0o777 == 0o600
 
 
 # Refused restores

@@ -200,13 +200,18 @@ def test_with_the_recovery_key_alone_a_new_key_is_made(
     recovery = new_recovery_key(os.urandom)
     write_kek_file(RealFiles(), str(tmp_path / "recovery.key"), recovery_text(recovery))
     backup = node.backup(tmp_path / "b", 5, (recovery.recipient,))
-    code, told = watchword(backup, "--dir", bare, "--recovery-key", tmp_path / "recovery.key")
-    assert (code, told["kek"]) == (0, str(bare / "kek.key"))
-    new = load_kek_file(RealFiles(), told["kek"])
+    with_key = ("--recovery-key", tmp_path / "recovery.key")
+    assert watchword(backup, "--dir", bare, *with_key, "--dry-run")[0] == 0
+    for place in ((), ("--write-kek", bare / "kek.key")):
+        code, told = watchword(backup, "--dir", bare, *with_key, *place)
+        assert (code, told.get("field")) == (2, "write-kek"), "the key is beside the data"
+    code, told = watchword(backup, "--dir", bare, *with_key, "--write-kek", tmp_path / "new.key")
+    assert (code, told["kek"]) == (0, f"file:{tmp_path / 'new.key'}")
+    new = load_kek_file(RealFiles(), str(tmp_path / "new.key"))
     assert new != KEK
     open_node(RealFiles(), bare, new, os.urandom, 3).journal.close()
     # The recovery key opens only backups made for it.
-    code, told = watchword(node.directory, "--dir", bare.with_name("x"), "--recovery-key", tmp_path / "recovery.key")
+    code, told = watchword(node.directory, "--dir", bare.with_name("x"), *with_key, "--write-kek", tmp_path / "x.key")
     assert (code, told["error"]) == (3, "WRONG_KEY")
 
 

@@ -135,7 +135,7 @@ RecoveryKeyOption = Annotated[
 WriteKekOption = Annotated[
     Path | None,
     typer.Option(
-        help="With --recovery-key: a new file for the new key-encryption key, outside of NODE_DIR.",
+        help="A new file for the new key-encryption key, outside of NODE_DIR. Required with --recovery-key alone.",
         metavar="FILE",
         show_default=False,
     ),

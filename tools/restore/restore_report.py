@@ -102,13 +102,6 @@ def build_node_report(
     tasks = [KEEP_FORMER_NODES_OFF]
     if with_recovery_key:
         tasks.append(make_authenticity_task(document))
-    if plan.writes_kek:
-        tasks.append(
-            Task(
-                f"{document['kek']} is a new key-encryption key, which decrypts all data. Move it to another disk, and"
-                " change kek in watchword.toml."
-            )
-        )
     tasks.append(Task("Start the node:", commands=[_start_command(plan, document["config"])]))
     tasks.append(
         Task(

@@ -15,7 +15,6 @@ from cluster.node.configuration.options import INHERITED_BACKUPS
 from cluster.node.errors import DataRefusedError, NewerDataError, NodeError
 from cluster.node.restore.checks import check_directory_is_free
 from cluster.node.restore.plan import RestorePlan
-from cluster.node.restore.restored_node import KEK_FILE
 from cluster.node.restore.state_copy import RecoveredState
 from cluster.services.site.stored_file import site_file
 from cluster.state.clients.reads import issuing_key
@@ -28,7 +27,7 @@ from tools.backup.error_messages import format_with_advice
 from tools.kek_source import CREDENTIAL, KEK_VARIABLE, required_keys, sources
 from tools.nodes import development_layout
 from tools.nodes.errors import print_node_error
-from tools.nodes.joining import check_kek_place, checked_hosts, checked_location, options_of
+from tools.nodes.joining import checked_hosts, checked_location, choose_kek_file, options_of
 from tools.restore import addresses, in_container, restore_notice, steps
 from tools.restore.arguments import RestoreArguments, RestoreExit
 from tools.restore.inherited_backups import find_inherited_backups
@@ -157,11 +156,8 @@ def _restore_into_directory(session: Session, arguments: RestoreArguments) -> in
     if not arguments.dry_run:
         check_directory_is_free(RealFiles(), directory)
     layout = development_layout.layout_of(directory.parent)
-    if arguments.write_kek is not None:
-        if arguments.recovery_key is None:
-            raise InvalidArgument("--write-kek needs --recovery-key", field="write-kek", advice="give the key by --kek")
-        check_kek_place(arguments.write_kek.absolute(), next(iter(arguments.keks), None))
     keys = _load_keys(session, arguments, directory, in_development=layout is not None)
+    kek_spec = _choose_kek_spec(arguments, keys, directory)
     node_directory = directory if arguments.directory else None
     prepared = steps.read_source(arguments, RestoreKeys(keys.opening), node_directory, session.output, system_wall_ms())
     recovered = prepared.recovered
@@ -175,16 +171,12 @@ def _restore_into_directory(session: Session, arguments: RestoreArguments) -> in
     operator, warnings = steps.choose_operator(arguments.operator, prepared)
     prepared = replace(prepared, warnings=(*prepared.warnings, *warnings))
     kek = keys.opening.keks[0] if keys.kek_spec is not None else new_kek(os.urandom)
-    kek_spec = keys.kek_spec
-    if arguments.write_kek is not None:
-        kek_spec = service.key_source(arguments.write_kek.absolute(), directory)
     root = issuing_key(recovered.state).root_certificate
     plan = RestorePlan(
         directory=directory,
         node=node,
         kek=kek,
-        kek_spec=kek_spec or f"file:{KEK_FILE}",
-        writes_kek=kek_spec is None,
+        kek_spec=kek_spec,
         operator=operator,
         incarnation=max(arguments.incarnation, newest_incarnation_seen_by_clients(session, directory) + 1),
         options=steps.options_in(arguments),
@@ -209,6 +201,20 @@ def _restore_into_directory(session: Session, arguments: RestoreArguments) -> in
     )
     print_report(report, session.output)
     return RestoreExit.OK
+
+
+def _choose_kek_spec(arguments: RestoreArguments, keys: _KeysAndSpec, directory: Path) -> str:
+    """How the node's configuration names its key. As for `init`, a new key needs a place outside of the directory."""
+    if keys.kek_spec is not None:
+        if arguments.write_kek is not None:
+            problem = "--write-kek is only for a restore with a recovery key alone"
+            raise InvalidArgument(
+                problem, field="write-kek", advice="leave it out, or use --recovery-key without --kek"
+            )
+        return keys.kek_spec
+    if arguments.dry_run and arguments.write_kek is None:
+        return ""
+    return service.key_source(choose_kek_file(directory, None, arguments.write_kek).path, directory)
 
 
 @contextlib.contextmanager

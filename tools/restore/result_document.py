@@ -6,7 +6,7 @@ from typing import Any
 from cluster.node.bootstrap import CONFIGURATION_FILE
 from cluster.node.certificates.checks import fingerprint
 from cluster.node.restore.plan import RestorePlan
-from cluster.node.restore.restored_node import KEK_FILE, PROFILE_FILE, Restoration
+from cluster.node.restore.restored_node import PROFILE_FILE, Restoration
 from cluster.node.restore.revocations.choice import Choice
 from cluster.node.restore.state_copy import RecoveredState
 from cluster.services.site.file_facts import applications_in
@@ -48,7 +48,7 @@ def build_restore_document(
         "member_id": restoration.member_id,
         "config": str(plan.directory / CONFIGURATION_FILE),
         "profile": str(plan.directory / PROFILE_FILE) if plan.operator else None,
-        "kek": str(plan.directory / KEK_FILE) if plan.writes_kek else plan.kek_spec,
+        "kek": plan.kek_spec,
         "source": {
             "kind": recovered.kind,
             "file": recovered.file,

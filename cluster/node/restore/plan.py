@@ -15,7 +15,7 @@ class RestorePlan:
     """The node to create.
 
     - `directory` is absolute, and empty or missing.
-    - `kek_spec` is the key's name in the configuration. `writes_kek`: the key is new, and is written to the directory.
+    - `kek_spec` is the key's name in the configuration.
     - `seals_key`: the node's private key is encrypted from the beginning, and not only once the node runs.
     - `operator` is the client that gets a new certificate and a profile in the directory.
     - `incarnation` is the lowest number that the new incarnation may have.
@@ -28,7 +28,6 @@ class RestorePlan:
     node: bootstrap.NewNode
     kek: KeyEncryptionKey
     kek_spec: str
-    writes_kek: bool = False
     seals_key: bool = False
     operator: str | None = None
     incarnation: int = 0

@@ -44,10 +44,9 @@ from cluster.state.restored_state import ClockIsEarlier, InvalidationReport, Opt
 from datastore.datafile import Identity
 from datastore.errors import DatastoreError
 from datastore.files import Files, Lock, write_file
-from datastore.keys import KeyRing, key_text, write_kek_file
+from datastore.keys import KeyRing
 
 Random = Callable[[int], bytes]
-KEK_FILE = "kek.key"
 PROFILE_FILE = "client.toml"
 
 
@@ -193,8 +192,6 @@ def _write_configuration(
         assert client is not None, "it was found a moment ago"
         serial = int.from_bytes(client.certificates[-1].serial, "big")
         _write_profile(files, directory, plan, plan.operator, issue_client(authority, identity, now_ms, serial))
-    if plan.writes_kek:
-        write_kek_file(files, str(directory / KEK_FILE), key_text(plan.kek))
     if plan.inherited_backups:
         write_file(files, directory / INHERITED_BACKUPS, plan.inherited_backups.encode())
     tables = {name: dict(options) for name, options in (plan.tables or {}).items()}
