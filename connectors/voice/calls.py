@@ -176,6 +176,11 @@ class SipProcess:
                 self._log.error("sip_not_started", reason=event.reason)
             case messages.Registered():
                 self._note_registration(event)
+            case messages.Dropped():
+                way_out = "if the server sends from other addresses, list them in the trunk's media_networks"
+                self._log.warning("call_audio_dropped", server=event.server, packets=event.packets, way_out=way_out)
+            case messages.Unfiltered():
+                self._log.error("call_keys_ignored", server=event.server, reason=event.reason, way_out="use srtp")
             case messages.Closed():
                 if (call := self._calls.pop(event.call, None)) is not None:
                     call.on_event(event)

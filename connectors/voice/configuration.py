@@ -6,7 +6,7 @@ import ssl
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from ipaddress import IPv4Address
+from ipaddress import IPv4Address, ip_network
 from pathlib import Path
 from typing import Final
 
@@ -168,6 +168,13 @@ def _trunk(options: Options, place: int, base: Path) -> Trunk:
             f"{name}.public_address: {trunk.public_address!r} is not an IPv4 address",
             advice='write it like "203.0.113.7"',
         ) from None
+    for network in trunk.media_networks:
+        try:
+            ip_network(network)
+        except ValueError:
+            raise ConfigurationError(
+                f"{name}.media_networks: {network!r} is not a network", advice='write it like "203.0.113.0/24"'
+            ) from None
     if trunk.public_address and ":" in options.address:
         raise ConfigurationError(f"{name}.public_address needs IPv4", advice="remove it, or change address")
     password = read_secret(trunk.password, base, f"{name}.password") if trunk.password else ""

@@ -24,6 +24,7 @@ class Agent(Struct, frozen=True):
     public_address: str = ""
     dtmf: str = "auto"
     session_timers: bool = False
+    media_networks: tuple[str, ...] = ()
 
 
 class Begin(Struct, frozen=True, tag="begin"):
@@ -92,6 +93,20 @@ class Registered(Struct, frozen=True, tag="registered"):
     error: str = ""
 
 
+class Dropped(Struct, frozen=True, tag="dropped"):
+    """A call has heard nothing but packets from senders that are not allowed."""
+
+    server: str
+    packets: int
+
+
+class Unfiltered(Struct, frozen=True, tag="unfiltered"):
+    """A call ignores its keys, because its senders can't be limited."""
+
+    server: str
+    reason: str
+
+
 class Taken(Struct, frozen=True, tag="taken"):
     """The server has accepted the request, and is trying to reach the phone."""
 
@@ -138,7 +153,7 @@ class Closed(Struct, frozen=True, tag="closed"):
 
 
 type CallEvent = Taken | Ringing | Answered | Key | Played | Heard | Closed
-type Event = Ready | Failed | Registered | CallEvent
+type Event = Ready | Failed | Registered | Dropped | Unfiltered | CallEvent
 
 orders = json.Decoder(Order)
 events = json.Decoder(Event)

@@ -45,6 +45,7 @@ class TrunkOptions(Struct, frozen=True, forbid_unknown_fields=True):
     dtmf: Literal["auto", "inband", "out-of-band"] = "auto"
     session_timers: bool = False
     timeout_s: TimeoutS = 10.0
+    media_networks: Annotated[tuple[Annotated[str, Meta(max_length=49)], ...], Meta(max_length=16)] = ()
 
 
 class Options(ConnectorOptions, frozen=True, forbid_unknown_fields=True, kw_only=True):

@@ -37,8 +37,8 @@ class _Responder(asyncio.DatagramProtocol):
             self._transport.sendto(_HEADER.pack(_SUCCESS, len(mapped), _COOKIE, transaction) + mapped, sender)
 
 
-async def announcer_of(public_address: str) -> str:
+async def announcer_of(public_address: str) -> tuple[str, int]:
     """Start a responder that runs as long as the event loop does. Returns its host and port."""
     loop = asyncio.get_running_loop()
     transport, _ = await loop.create_datagram_endpoint(lambda: _Responder(IPv4Address(public_address)), (HOST, 0))
-    return f"{HOST}:{transport.get_extra_info('sockname')[1]}"
+    return HOST, transport.get_extra_info("sockname")[1]

@@ -14,9 +14,10 @@ import wave
 from collections import defaultdict
 from collections.abc import Callable, Coroutine
 from contextlib import nullcontext, suppress
+from ipaddress import ip_network
 from math import inf
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import Final
 
 import uvloop
 from baresip import (
@@ -36,7 +37,9 @@ from baresip import (
 
 from connectors.voice import messages
 from connectors.voice.dtmf import Keys, tones_of
+from connectors.voice.media_filter import MediaFilter, Sender
 from connectors.voice.public_address import announcer_of
+from connectors.voice.sip_trace import Finding, Offer, Peer, Response, read_message
 from connectors.voice.tones import RATE_HZ, SAMPLE_BYTES, Ear
 from watchword.pem_files import pem_file
 
@@ -63,11 +66,9 @@ SYSTEM_RESOLVER: Final = "dns_getaddrinfo yes\n"
 KEYS_APART_MS: Final = 120
 ECHO_S: Final = 1.0  # for this long after we have pressed keys, tones may be their echo
 CONFIRMATION_S: Final = 5.0  # for the server's response when we hang up; over UDP the request is sent four times
+DROPPED_PACKETS_MIN: Final = 5  # fewer may have come from the peer, ahead of its SDP
 UNREGISTER_S: Final = 2.0
 SIP_LOG: Final = "baresip.native.sip"
-_RESPONSE: Final = re.compile(
-    r"RX [^\n]*\nSIP/2\.0 (?P<status>\d{3}) .*?\n(call-id|i) *: *(?P<id>\S+)", re.IGNORECASE | re.DOTALL
-)
 _PORT: Final = re.compile(r":[0-9]+$")
 
 
@@ -76,24 +77,21 @@ def send(event: messages.Event) -> None:
     sys.stdout.buffer.flush()
 
 
-class Response(NamedTuple):
-    """A server's SIP response. `has_key_events`: whether its SDP accepts RFC 4733; None if it has no SDP."""
-
-    call_id: str
-    status: int
-    has_key_events: bool | None
-
-
 class Conversation:
-    """Plays and analyzes the audio of one call."""
+    """Plays and analyzes the audio of one call. `announcer` is the responder for the agent's public address."""
 
-    def __init__(self, number: int, call: Call, dtmf: str) -> None:
+    def __init__(self, number: int, call: Call, agent: messages.Agent, announcer: Sender | None = None) -> None:
         self._number = number
         self._call = call
-        self._dtmf = dtmf
+        self._agent = agent
+        self._dtmf = agent.dtmf
+        self._announcer = announcer
+        self._filter: MediaFilter | None = None  # without SRTP, no key counts before it exists
+        self._filter_error = ""
+        self._has_heard = False
         self._ear = Ear()
         self._keys = Keys()
-        self._uses_tones = dtmf == "inband"
+        self._uses_tones = agent.dtmf == "inband"
         self._tones_from_s = inf  # tones are keys only after the answer
         self._plays_prompt = False
         self._confirmed: asyncio.Event | None = None  # exists once we have hung up
@@ -122,7 +120,25 @@ class Conversation:
             case Event.CALL_CLOSED if self._confirmed is None:
                 self.end(event.text or "")
 
-    def on_response(self, response: Response) -> None:
+    def on_finding(self, finding: Finding) -> None:
+        if isinstance(finding, Response):
+            self._on_response(finding)
+        elif not self._agent.srtp and not self.is_over:
+            try:
+                self._limit_senders(finding)
+            except OSError as error:
+                self._filter_error = str(error)  # which is no fault if the call has been refused meanwhile
+
+    def _limit_senders(self, finding: Offer | Peer) -> None:
+        """The filter begins with our INVITE, so that nothing gets in before the server has named its peer."""
+        if isinstance(finding, Offer) and self._filter is None:
+            self._filter = MediaFilter(finding.port, self._agent.media_networks)
+            if self._announcer is not None:
+                self._filter.allow(self._announcer)
+        elif isinstance(finding, Peer) and self._filter is not None:
+            self._filter.allow(finding.sender)
+
+    def _on_response(self, response: Response) -> None:
         if self._confirmed is not None:
             self._confirmed.set()
         if self._dtmf == "auto" and response.has_key_events is not None:
@@ -144,6 +160,10 @@ class Conversation:
             send(event)
 
     def _on_key(self, key: str) -> None:
+        if self._filter is None and not self._agent.srtp:
+            self._tell_once("unfiltered", messages.Unfiltered(self._agent.server, self._filter_error))
+            return
+        self._has_heard = True
         self._stop()
         if not self.is_over:
             send(messages.Key(self._number, key))
@@ -200,6 +220,7 @@ class Conversation:
     def _listen(self, sound: bytes) -> None:
         if self._ear.feed(sound, self._newly_lost(sound)):
             self._silent_s = 0.0
+            self._has_heard = True
         if self._ear.tritone:
             self._tell_once("tritone", messages.Heard(self._number, "tritone"))
         if self._ear.beep:
@@ -231,9 +252,19 @@ class Conversation:
         self._answered.set()
         self._hearing.cancel()
         self._speaking.cancel()
+        self._close_filter()
         status, _, words = reason.partition(" ")
         has_status = status.isdecimal() and len(status) == 3
         send(messages.Closed(self._number, int(status) if has_status else 0, words if has_status else reason))
+
+    def _close_filter(self) -> None:
+        """Release the port. If only other senders were heard, the server may not announce its real address."""
+        if self._filter is None:
+            return
+        with suppress(OSError):
+            if not self._has_heard and (dropped := self._filter.count_dropped()) >= DROPPED_PACKETS_MIN:
+                send(messages.Dropped(self._agent.server, dropped))
+        self._filter.close()
 
     async def press(self, keys: str) -> None:
         """Send keys to reach an extension. Another party answers next, so the audio so far is disregarded."""
@@ -329,11 +360,16 @@ class Line:
         self._handles: dict[str, int] = {}  # by SIP's Call-ID
         # Events of calls that the library has not returned yet. A call that is refused at once is over before that.
         self._early: defaultdict[int, list[Callable[[Conversation], None]]] = defaultdict(list)
+        # The trace and the events arrive separately, so an INVITE can come before its call's handle. By Call-ID.
+        self._unclaimed: dict[str, list[Finding]] = {}
+        self._announcers: dict[messages.Agent, Sender] = {}
         runtime.subscribe(self._on_event)
 
     def _on_event(self, event: StackEvent) -> None:
         if event.event is Event.CALL_OUTGOING and event.call_id:
             self._handles[event.call_id] = event.call
+            for finding in self._unclaimed.pop(event.call_id, ()):
+                self.on_finding(finding)
         self._tell(event.call, lambda conversation: conversation.on_event(event))
         if event.event is Event.CALL_CLOSED:
             asyncio.get_running_loop().call_later(CONFIRMATION_S, self._forget, event.call, event.call_id or "")
@@ -342,9 +378,15 @@ class Line:
         self._by_handle.pop(handle, None)
         self._handles.pop(call_id, None)
 
-    def on_response(self, response: Response) -> None:
-        if (handle := self._handles.get(response.call_id)) is not None:
-            self._tell(handle, lambda conversation: conversation.on_response(response))
+    def on_finding(self, finding: Finding) -> None:
+        call_id = finding.call_id
+        if (handle := self._handles.get(call_id)) is not None:
+            self._tell(handle, lambda conversation: conversation.on_finding(finding))
+        elif call_id in self._unclaimed:
+            self._unclaimed[call_id].append(finding)
+        elif isinstance(finding, Offer):
+            self._unclaimed[call_id] = [finding]
+            asyncio.get_running_loop().call_later(CONFIRMATION_S, self._unclaimed.pop, call_id, None)
 
     def _tell(self, handle: int, what: Callable[[Conversation], None]) -> None:
         if (conversation := self._by_handle.get(handle)) is not None:
@@ -361,7 +403,9 @@ class Line:
     async def _create(self, agent: messages.Agent) -> UserAgent:
         parameters = ["100rel=yes"]
         if agent.public_address:
-            parameters += ["medianat=stun", f"stunserver=stun:{await announcer_of(agent.public_address)}"]
+            host, port = await announcer_of(agent.public_address)
+            self._announcers[agent] = Sender(ip_network(host), port)
+            parameters += ["medianat=stun", f"stunserver=stun:{host}:{port}"]
         account = Account(
             agent.user,
             agent.server,
@@ -437,7 +481,7 @@ class Line:
             is_unwanted = order.call in self._unwanted
             self._unwanted.discard(order.call)
         self._calls = {number: each for number, each in self._calls.items() if not each.is_over}
-        conversation = Conversation(order.call, call, order.agent.dtmf)
+        conversation = Conversation(order.call, call, order.agent, self._announcers.get(order.agent))
         self._calls[order.call] = self._by_handle[call.handle] = conversation
         for tell in self._early.pop(call.handle, ()):
             tell(conversation)
@@ -452,24 +496,18 @@ async def _refuse(call: Call) -> None:
         await call.reject()
 
 
-class ResponseHandler(logging.Handler):
-    """Finds the responses of servers in the library's trace of SIP messages.
+class TraceHandler(logging.Handler):
+    """Passes on what the library's trace of SIP messages says about the calls."""
 
-    The library has no event for "100 Trying" or for the response to a hang-up, and does not show the server's SDP.
-    """
-
-    def __init__(self, on_response: Callable[[Response], None]) -> None:
+    def __init__(self, on_finding: Callable[[Finding], None]) -> None:
         super().__init__()
         self._loop = asyncio.get_running_loop()
-        self._on_response = on_response
+        self._on_finding = on_finding
 
     def emit(self, record: logging.LogRecord) -> None:
         """Called in a thread of the library."""
-        text = record.getMessage()
-        if (found := _RESPONSE.match(text)) is not None:
-            has_key_events = "telephone-event/" in text.lower() if "\nm=audio " in text else None
-            response = Response(found["id"], int(found["status"]), has_key_events)
-            self._loop.call_soon_threadsafe(self._on_response, response)
+        for finding in read_message(record.getMessage()):
+            self._loop.call_soon_threadsafe(self._on_finding, finding)
 
 
 def be_modest() -> None:
@@ -516,7 +554,7 @@ async def serve(begin: messages.Begin, ca_file: Path | None, reader: asyncio.Str
     trace = logging.getLogger(SIP_LOG)
     trace.propagate = False  # it has phone numbers
     trace.setLevel(logging.DEBUG)
-    trace.addHandler(ResponseHandler(line.on_response))
+    trace.addHandler(TraceHandler(line.on_finding))
     send(messages.Ready())
     while order := await reader.readline():  # the input ends when the connector stops
         line.obey(messages.orders.decode(order))

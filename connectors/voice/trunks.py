@@ -96,6 +96,7 @@ class Trunk:
             public_address=options.public_address,
             dtmf=options.dtmf,
             session_timers=options.session_timers,
+            media_networks=options.media_networks,
         )
 
 

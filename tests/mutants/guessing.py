@@ -8,6 +8,7 @@ from cluster.state.disconnects import queue
 from cluster.state.mail import new_methods
 from cluster.state.sign_in import attempts, authentication, failure_budget, failures, problems, retries
 from cluster.state.tokens import lifecycle, skipped_codes
+from connectors.voice import media_filter, sip
 from factors.lockout import Streak
 from frontends.sign_in.binds import Binds
 from tests.mutants.directory import _of
@@ -16,6 +17,7 @@ from tests.mutants.permitted import REVIEW
 ENDS, BLIND = "guessing comes to an end", "no answer tells a secret for free"
 _CALLS, _LOCKS = "sign_in/test_guessing.py::test_", "state/test_long_locks.py::test_"
 ONLY_GUESSES, _COUNTED = "a guard against guessing counts only guesses", "state/test_counted_guesses.py::test_"
+PEER_ONLY, _SENDERS = "a call takes keys only from its peer", "connectors/voice/test_media_senders.py::test_"
 _ENDLESS, _TOLD = "guessing doesn't end", "tells the right secret"
 
 # fmt: off
@@ -37,6 +39,11 @@ MUTANTS = (
     *_of(ENDS, f"{_COUNTED}many_names_use_up_the_budget_and_it_is_named_until_it_ends",
          ("names-share-one", failure_budget._take_from_share, "(budget_key, name)", "budget_key", "beyond the budget"),
          ("budget-unnamed", problems.explain, "_find_used_up_budgets(case)", "()", "is not named")),
+    *_of(PEER_ONLY, f"{_SENDERS}the_kernel_drops_all_but_the_allowed_senders[127.0.0.1-::/0]",
+         ("rtp-from-anyone", media_filter.compile_filter, "0, 0, 0))", "0, 0, _WHOLE_PACKET))", "another sender"),
+         ("rtp-from-any-port", media_filter._list_comparisons, "if sender.port:", "if False:", "another sender")),
+    *_of(PEER_ONLY, f"{_SENDERS}a_call_without_a_filter_takes_no_keys",
+         ("keys-without-filter", sip.Conversation._on_key, "self._filter is None", "False", "another sender")),
     *_of(ENDS, f"{_CALLS}a_year_allows_at_most_100_guesses[slowly-verify-False]",
          ("guess-codes", authentication._effect_of_locks, "not lock.long_until_ms", "True", _ENDLESS)),
     *_of(ENDS, f"{_CALLS}a_year_allows_at_most_100_guesses[slowly-confirm_pin-False]",

@@ -95,6 +95,7 @@ def loaded(folder: Path, trunk: str, top: str = "", server: str = "pbx.example.o
     [
         ('public_address = "nat.example.org"', "not an IPv4 address"),
         ('user = "200"\nregister = true\nfrom_user = "201"', "always calls as its user"),
+        ('media_networks = ["203.0.113.7/24"]', "is not a network"),
         ("srtp = true", "in plain text without TLS"),
         ("register = true", "register needs a user"),
         ('caller_id = "Example Ltd"', "caller_id"),
