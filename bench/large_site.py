@@ -33,7 +33,7 @@ from watchword.profile import load_profile
 from watchword.v1.administration_pb2 import ROLE_CONNECTOR
 
 PROGRAMS = {"agent", "haproxy", "portal", "console", "radius", "directory", "mail"}
-RULES = f'[[rules]]\nname = "Staff"\ngroups = {[*GROUPS]}\n'.encode()
+RULES = f'[[rules]]\nname = "Staff"\ngroups = {[*GROUPS]}\nremember = "1h"\n'.encode()
 UNMATCHED = ("emergency", "contractor")  # users without a directory account
 CHANGED_SHARE = 0.01  # of the users, before a full synchronization
 

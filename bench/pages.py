@@ -127,7 +127,7 @@ async def add_applications(operator: InternalClient) -> None:
     for name in gateways:
         await changes.store_secret(operator, name, changes.new_value(name))
     await changes.activate(operator, dump_toml({"applications": gateways}), 0)
-    rules = [{"name": name, "applications": [name], "groups": [name]} for name in gateways]
+    rules = [{"name": name, "applications": [name], "groups": [name], "action": "skip"} for name in gateways]
     await operator.replace_rules(dump_toml({"rules": rules}).encode())
 
 

@@ -24,9 +24,12 @@ def rule_file() -> bytes:
         'applications = ["application-{n}"]',
         'applications = ["bench"]\ngroups = ["group-{n}", "other-{n}"]',
         'users = ["someone-{n}", "someone-else-{n}"]\nuntil = 2999-12-31',
-        'networks = ["10.{n}.0.0/16", "172.16.{n}.0/24", "2001:db8:{n}::/48"]\naction = "skip"',
+        'networks = ["10.{n}.0.0/16", "172.16.{n}.0/24", "2001:db8:{n}::/48"]',
     )
-    others = [f'name = "Rule {n}"\n{conditions[n % len(conditions)].format(n=n)}' for n in range(RULES - 1)]
+    # These skip the second factor, since a restriction can't name what doesn't exist.
+    others = [
+        f'name = "Rule {n}"\naction = "skip"\n{conditions[n % len(conditions)].format(n=n)}' for n in range(RULES - 1)
+    ]
     last = 'name = "Codes"\napplications = ["bench"]\nnetworks = ["192.0.2.0/24"]\nmethods = ["code", "app"]'
     return "".join(f"[[rules]]\n{each}\n" for each in (*others, last)).encode()
 

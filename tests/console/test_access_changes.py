@@ -77,7 +77,7 @@ def put(client: InternalClient, name: str, **person: Any) -> Awaitable[Any]:
 async def test_a_code_changes_nothing_that_grants_access(desk: Desk, phished: InternalClient) -> None:
     await desk.cluster.apply(RULES)
     await (await Connector.of(desk.cluster)).store_groups({"lobby": ["kiosks"]}, ["kiosks"])
-    await desk.cluster.apply(
+    await desk.cluster.apply_unchecked(
         RULES + '[[rules]]\nname = "Later"\nusers = ["later"]\n[[rules]]\nname = "New"\ngroups = ["x"]\n'
     )
     await desk.cluster.add("bert", group="contractors")

@@ -70,7 +70,7 @@ async def test_mistakes_in_an_application_keep_the_form(desk: Desk) -> None:
 
 async def test_rules_are_edited_moved_and_explained_and_keep_their_comments(desk: Desk) -> None:
     await desk.cluster.add("bert", group="Admins")
-    await desk.cluster.apply(RULES)
+    await desk.cluster.apply_unchecked(RULES)
     name = f'{MARKUP}"\\ action = "skip"'
     form = await desk.get("/rules/edit")
     wrong = await desk.send(form, "/rules/edit", name=name, networks="the office", action="require", position="1")

@@ -33,7 +33,7 @@ action = "deny"
 
 async def test_a_group_is_created_shown_picked_and_left(desk: Desk) -> None:
     await desk.cluster.add("bert", token=False)
-    await desk.cluster.apply(RULES)
+    await desk.cluster.apply_unchecked(RULES)
     assert (await desk.cluster.assess("anna", "campus")).kind == "DENY"
     form = await desk.get("/group/add")
     assert alert(await desk.send(form, "/people/several", do="join", target="a;b", users="anna")) == WRONG["group_name"]
@@ -76,7 +76,7 @@ async def test_the_pickers_offer_unused_directory_groups_and_forms_refuse_other_
         ("Accounting", "Save"),
     ):
         assert said in text_of(await desk.send(form, "/rules/edit", name="One", groups=typed, revision="0"))
-    await desk.cluster.apply(RULES.replace(NAME, "Acounting"))
+    await desk.cluster.apply_unchecked(RULES.replace(NAME, "Acounting"))
     await desk.cluster.role("connector").report_groups("directory", connector.lease.epoch, [MISSPELLED])
     assert "acounting – Doesn’t exist" in text_of(await desk.get("/groups"))
     assert "No group has this name" in text_of(await desk.get("/group?name=acounting&source="))

@@ -94,8 +94,8 @@ async def test_figures_lead_to_their_rows_and_sign_ins_are_found(desk: Desk, tra
 
 
 async def test_the_history_of_a_rule_says_who_changed_what(desk: Desk, trail: Trail) -> None:
-    await desk.cluster.apply(RULES)
-    await desk.cluster.apply(RULES.replace('["administrators"]', '["board"]'))
+    await desk.cluster.apply_unchecked(RULES)
+    await desk.cluster.apply_unchecked(RULES.replace('["administrators"]', '["board"]'))
     preview = await desk.get("/rules/move?revision=2&rule=1&to=2")
     await desk.send(preview, re.findall('method="post" action="/console(/rules[^"]*)"', preview.text)[0])
     page = await follow(desk, await desk.get("/rules"), 'History<span class="unseen"> Administrators')

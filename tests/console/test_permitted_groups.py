@@ -74,7 +74,7 @@ async def test_the_review_of_a_rule_is_german_throughout(desk: Desk) -> None:
     await desk.cluster.apply(PAIR)
     desk.browser.headers["accept-language"] = "de"
     form = await desk.get("/rules/edit")
-    denial = await desk.send(form, "/rules/edit", name="X", groups="VPN", users="anna\nnobody", action="deny")
+    denial = await desk.send(form, "/rules/edit", name="X", groups="VPN", users="anna", action="deny")
     assert "weil die Regel „Members“ zuerst zutrifft" in text_of(denial)
     first = {"action": "require", "position": "1", "continue": None}
     opening = await desk.send(form, "/rules/edit", name="X", groups="Sales", **first)

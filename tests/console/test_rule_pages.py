@@ -64,7 +64,7 @@ async def test_the_form_saves_each_rule_as_it_was(desk: Desk) -> None:
 
 async def test_the_form_keeps_names_with_spaces(desk: Desk) -> None:
     names = ('applications = ["Outlook Web App", "Mail, Calendar; Tasks"]', 'users = ["anna", "van der berg"]')
-    await desk.cluster.apply(text := rule(*names, 'action = "deny"'))
+    await desk.cluster.apply_unchecked(text := rule(*names, 'action = "deny"'))
     assert await saved(desk, "/rules/edit?rule=1") == parse_site_file(text.encode())["rules"]
     assert (await desk.operator.get_rules()).revision == 2
     assert await desk.cluster.verify("anna", "Outlook Web App") == "RULE_DENIED"

@@ -62,7 +62,7 @@ async def test_a_failover_fences_the_old_side_and_rejoin_repeats_its_revocations
         await client.set_user_role("erin", 0)
         await client.revoke_client("stolen")
         await client.set_secret("directory", b"after", 1)
-        await client.replace_rules(b'[[rules]]\nname = "no wiki"\napplications = ["wiki"]\naction = "deny"')
+        await client.replace_rules(b'[[rules]]\nname = "no portal"\napplications = ["portal"]\naction = "deny"')
 
     unconfirmed = command(cluster, "failover", "--dir", cluster.node(3))
     assert (unconfirmed.returncode, "May be lost" in unconfirmed.stderr) == (2, True), unconfirmed.stderr

@@ -160,7 +160,7 @@ async def synchronized(folder, accounts):
     with closing(await asyncio.start_server(accounts.serve, "127.0.0.1", 0)) as server:
         async with organization(folder) as org:
             connector = Connector(org, folder, "secret", SITE.format(port=server.sockets[0].getsockname()[1]))
-            await org.apply(rule('groups = ["vpn", "wiki"]'))
+            await org.apply_unchecked(rule('groups = ["vpn", "wiki"]'))
             await connector.sync()
             yield connector
 

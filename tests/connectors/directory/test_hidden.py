@@ -35,7 +35,7 @@ async def test_a_hardened_domain_enables_no_user_and_empties_no_group(domain, tm
     everyone = f'[[items]]\nname = "staff"\nbase = "{STAFF}"\nfilter = "(|(cn=Carl)(cn=user0))"'
     async with organization(tmp_path) as org:
         connector = Connector(org, tmp_path, samba.READER_PASSWORD, examples.active_directory(domain) + everyone)
-        await org.apply(rule('groups = ["VPN"]'))
+        await org.apply_unchecked(rule('groups = ["VPN"]'))
         await connector.sync()
         domain.change(modification(f"CN=user0,{STAFF}", "userAccountControl", DISABLED))
         domain.change(modification(INNER, "member", f"CN=user1,{STAFF}", how="delete"))
@@ -67,7 +67,7 @@ async def test_hidden_and_foreign_members_are_reported(domain, tmp_path):
         connector = Connector(org, tmp_path, samba.READER_PASSWORD, text)
         members = [VPN, "<SID=S-1-5-21-1111-2222-3333-1105>"]
         domain.change(ldif(f"CN=Forest,{STAFF}", "group", groupType="-2147483644", member=members))
-        await org.apply(rule('groups = ["Forest"]'))
+        await org.apply_unchecked(rule('groups = ["Forest"]'))
         await connector.sync()
         assert "members from other domains" in connector.status(), "foreign members were not reported"
         members = await connector.members()
@@ -96,14 +96,14 @@ async def test_an_ldap_group_with_hidden_members_is_not_empty(tmp_path):
         async with organization(tmp_path) as org:
             text = examples.ldap(slapd) + '[[items]]\nname = "other"\nfilter = "(uid=berta)"'
             connector = Connector(org, tmp_path, openldap.READER_PASSWORD, text)
-            await org.apply(rule('groups = ["staff", "unix"]'))
+            await org.apply_unchecked(rule('groups = ["staff", "unix"]'))
             await connector.sync()
             slapd.change(modification(staff, "description", "hidden") + modification(unix, "memberUid"))
             await connector.sync()
             assert await connector.members() == {"anna"}, "a group lost its members"
             assert "anna" in await connector.enabled(), "a hidden member has left"
 
-            await org.apply(rule(f'groups = ["{staff}"]'))
+            await org.apply_unchecked(rule(f'groups = ["{staff}"]'))
             await connector.sync()
             reported = (await org.role("connector").get_wanted_groups("directory")).reported
             assert [each.known for each in reported if each.name == staff] == [False], "an unread group is known"
@@ -163,7 +163,7 @@ async def test_rules_find_the_members_of_a_dynamic_group_that_lists_none(tmp_pat
     with closing(await asyncio.to_thread(openldap.Slapd, tmp_path, "".join(entries))) as slapd:
         async with organization(tmp_path) as org:
             connector = Connector(org, tmp_path, openldap.READER_PASSWORD, examples.ldap(slapd))
-            await org.apply(rule('groups = ["staff"]'))
+            await org.apply_unchecked(rule('groups = ["staff"]'))
             await connector.sync()
             assert await connector.members() == {"anna", "berta"}, "a dynamic member was missed"
 
@@ -188,7 +188,7 @@ async def test_the_next_holder_of_a_name_has_groups_after_one_run(tmp_path):
         async with organization(tmp_path) as org:
             connector = Connector(org, tmp_path, openldap.READER_PASSWORD, examples.ldap(slapd))
             await connector.sync()
-            await org.apply(rule('groups = ["staff"]'))
+            await org.apply_unchecked(rule('groups = ["staff"]'))
             slapd.change(f"dn: uid=anna,{PEOPLE}\nchangetype: delete\n\n{examples.entry('anna')}")
             assert done(await connector.sync()) == {"remove": ["anna"], "add": ["anna"]}
             assert await connector.members() == {"anna"}, "the new user has no groups"

@@ -113,7 +113,7 @@ async def test_a_group_that_times_out_keeps_its_members_and_others_change(domain
     async with organization(tmp_path) as org:
         text = examples.active_directory(domain, f"{domain.url}:{samba.LDAPS}")
         connector = Connector(org, tmp_path, samba.READER_PASSWORD, text)
-        await org.apply(rule('groups = ["early", "slow", "tardy"]'))
+        await org.apply_unchecked(rule('groups = ["early", "slow", "tardy"]'))
         await connector.sync()
         domain.change("".join(modification(each, "member", f"CN=Berta,{STAFF}") for each in groups))
         timeouts += ["at one server", "and at the other"] * 2  # for the changed members, and then for all
@@ -155,7 +155,7 @@ async def test_a_run_of_changes_reads_other_members_only_if_a_membership_has_cha
     domain.change(ldif(kiosks, "group", member=carl))
     async with organization(tmp_path) as org:
         connector = Connector(org, tmp_path, samba.READER_PASSWORD, examples.active_directory(domain))
-        await org.apply(rule('groups = ["wiki", "kiosks"]'))
+        await org.apply_unchecked(rule('groups = ["wiki", "kiosks"]'))
         await connector.sync()
         (group,) = await read_from_any(
             load_configuration(connector.file).access, lambda each: each.search(kiosks, Scope.BASE, "(cn=*)", [SID])
