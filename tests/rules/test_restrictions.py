@@ -24,7 +24,7 @@ RESTRICTIONS = {
 }
 DENY = 'action = "deny"'
 OFFICE = ('networks = ["192.0.2.0/24"]', 'action = "skip"')
-SITE = '[applications.vpn]\nkind = "radius"\napplication = "Corporate VPN"\n'
+SITE = '[applications.vpn]\nkind = "radius"\npassword = "passcode"\napplication = "Corporate VPN"\n'
 
 
 async def apply(org, text, **options):

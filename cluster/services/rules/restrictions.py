@@ -11,8 +11,9 @@ from msgspec.structs import replace
 
 from cluster.services.core.slices import run_in_slices
 from cluster.services.errors import CallError, ErrorKind
-from cluster.services.rules import group_checks, policies
+from cluster.services.rules import group_checks
 from cluster.services.site.file_facts import display_names_in
+from cluster.services.site.stored_file import site_file
 from cluster.state.apply import State
 from cluster.state.core.names import fold_name
 from cluster.state.core.rule_index import RuleIndex
@@ -62,7 +63,7 @@ async def check_new_entries(state: State, index: RuleIndex) -> None:
     if not applications:
         return
     # Sign-ins are counted under an application's display name, which no rule matches.
-    display_names = await asyncio.to_thread(display_names_in, policies.site_file(state))
+    display_names = await asyncio.to_thread(display_names_in, site_file(state))
     seen = await run_in_slices(list_recent_applications(state, state.position.stamp_ms))
     seen -= set(map(fold_name, display_names.values()))
     for application, rule in applications.items():
