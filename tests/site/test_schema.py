@@ -66,6 +66,7 @@ PLAIN_TEXTS = (
     "applications.radius.addresses",
     "applications.radius.exempt_networks",
     "applications.plugin.networks",
+    "calls.trunk.media_networks",
     "calls.trunk.public_address",
     "calls.rtp_ports",
     "texts.*smpp.host",
