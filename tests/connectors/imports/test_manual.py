@@ -37,7 +37,8 @@ def test_imports_by_command_and_through_a_folder(
     (tmp_path / "people.csv").write_text(block_of("import.md", "csv"))
     (tmp_path / "tokens.csv").write_text(f"4712,{SECRET},60\n")
     (tmp_path / "who-has-which.csv").write_text("4712,anna\n")
-    look, people, tokens, *stock, join, connect, pair, export, open_export, give, take = commands_of("import.md")
+    revive, revive_listed, *commands = commands_of("import.md")
+    look, people, tokens, *stock, join, connect, pair, export, open_export, give, take = commands
     looked = run(look)
     assert "\tanna\t+493012345678\tanna@example.org\t" in looked
     assert looked.endswith("\n2 rows, 0 of them wrong; nothing was changed\n")
@@ -48,6 +49,7 @@ def test_imports_by_command_and_through_a_folder(
     assert b"anna" not in (tmp_path / "people.sealed").read_bytes()
     assert run("user import people-again.csv").startswith("2 of 2")
     assert "user_changed" not in run("events search --kind user_changed --json")
+    _revive(run, tmp_path, [revive, revive_listed])
     run(give.removesuffix(" --with-secrets"), 2)
     assert run(give).startswith("wrote 1 token to")
     run("export open tokens.sealed --kek recovery.key --out leaving.csv")
@@ -94,6 +96,16 @@ def test_imports_by_command_and_through_a_folder(
     finally:
         for each in machines:
             each.close()
+
+
+def _revive(run: Typed, folder: Path, commands: list[str]) -> None:
+    (folder / "names.txt").write_text("anna\n")
+    for command in commands:
+        run("group remove staff anna")
+        assert run("user import people.csv") == "2 of 2 rows are in the cluster; the warnings name what was left out\n"
+        assert "staff" not in run("user show anna")
+        run(command)
+        assert "staff" in run("user show anna")
 
 
 def _further_options(run: Typed) -> None:
