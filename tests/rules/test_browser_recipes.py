@@ -155,8 +155,8 @@ def company(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Company]:
 
 def test_passkeys_for_administrators(company: Company) -> None:
     root, page = "root@example.org", company.page()
-    company.apply(recipe("passkeys-for-administrators"))
     company.add(root, group="Administrators", mail=root)
+    company.apply(recipe("passkeys-for-administrators"))
     company.open_wiki(page, root)
     sees(page, "You need a sign-in method")
     page.goto(f"{company.base}/enrol?t={company.do(lambda client: client.show_link(root)).secret}")
