@@ -275,8 +275,8 @@ async def test_a_site_keeps_its_sign_ins_through_the_upgrade_and_a_restore(tmp_p
     release = old_program(PREVIOUS, tmp_path / "program")
     tls = ssl.create_default_context(cafile=certified(tmp_path / "web", "127.0.0.1"))
     with Site(tmp_path, 3, program=release) as site:
+        await add_users(site)  # the rules may name only users and groups that exist
         configure(site, tmp_path)
-        await add_users(site)
         site.run("backup", "create", tmp_path / "backup")
         checked = [User(name, tls) for name in CHECKED]
         async with signing_in(cycle(User(name, tls) for name in BUSY), site.machines):

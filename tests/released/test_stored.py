@@ -74,7 +74,7 @@ def check_deleted_token(
     if is_kept:
         assert exit_code == 0, err
     else:
-        assert "was reported lost, or deleted for good" in out + err
+        assert "was reported lost, deleted or disabled" in out + err
         stored.answer(*add, "--revive")
     token = pyotp.HOTP(secret)
     for counter in range(used_codes):
@@ -151,6 +151,7 @@ def test_a_stored_cluster_opens_whole_and_everybody_signs_in(stored: StoredClust
         if name == "staff":  # a report may gain columns, and some clusters got these afterward
             new["columns"] = new["columns"][: len(old["columns"])]
             later = {"vpn", "hanna", "till", *(["pages"] if has_wiki else [])}
+            later |= {"shop"} if (stored.directory / "shop.json").exists() else set()
             new["rows"] = [row for row in new["rows"] if row["who"] not in later]
         if name == "carla" and has_saml:  # she joined this group afterward
             new["groups"].remove("local:Berlin")

@@ -17,7 +17,10 @@ def find_problems(state: State, facts: FactsWithOwners | None, why_unreadable: s
     if lost and lost.permitted:
         names = ", ".join(sorted(lost.permitted)[:_NAMES_SHOWN_MAX])
         problem = f"every user may enter {names}, because a node of an earlier release has dropped the permitted groups"
-        advice = "let the cluster's version rise, or store the file again with `watchword site edit`"
+        advice = (
+            "let the cluster's version rise, or use `watchword site edit` to remove each final comma and line break"
+            " between { and }"
+        )
     elif why_unreadable:
         problem = f"the stored site file can't be read, so no machine runs it ({why_unreadable})"
         advice = "go back with `watchword site revert`, or apply another file"
