@@ -162,7 +162,10 @@ def test_a_stored_cluster_opens_whole_and_everybody_signs_in(stored: StoredClust
         assert missing(old, new, name) == []
 
     if (shown := stored.directory / "site.toml").exists():
-        assert missing(site_in(shown.read_text()), site_in(stored.run("site", "show")[1])) == []
+        old, new = site_in(shown.read_text()), site_in(stored.run("site", "show")[1])
+        if (stored.directory / "shop.json").exists():  # the next revision added that program
+            old["revision"][0] = str(int(old["revision"][0]) + 1)
+        assert missing(old, new) == []
 
     if has_saml:
         old, new = stored.stored("saml"), stored.answer("application", "show", "portal-vpn")
