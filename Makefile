@@ -59,7 +59,8 @@ help:
 	@echo "make lint                    check style, types and import rules"
 	@echo "make format                  format the source code"
 	@echo "make proto                   generate watchword/v1 from proto/"
-	@echo "make soak SOAK_SECONDS=600   run the simulation with new seeds; ARGS=\"--json FILE\" adds its figures to FILE"
+	@echo "make soak SOAK_SECONDS=600   run the simulation, and then histories of who may get in, with new seeds;"
+	@echo "                             ARGS=\"--json FILE\" adds the simulation's figures to FILE"
 	@echo "make faults FAULTS_SECONDS=600   run real nodes under random network and process faults (as root)"
 	@echo "make fuzz FUZZ_SECONDS=180   fuzz each parser of external input for this time (Linux, x86_64)"
 	@echo "make mutants                 break one safeguard after another, and check that the tests notice"
@@ -192,6 +193,7 @@ proto: install
 
 soak: install
 	.venv/bin/python -m tests.simulation.soak --seconds $(SOAK_SECONDS) $(ARGS)
+	.venv/bin/python -m tests.admission.run --seconds $(SOAK_SECONDS)
 
 faults: install
 	.venv/bin/python -m tests.faults.run --seconds $(FAULTS_SECONDS) $(ARGS)

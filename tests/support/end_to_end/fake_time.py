@@ -58,5 +58,7 @@ def warm(environment: dict[str, str]) -> Iterator[dict[str, str]]:
         with subprocess.Popen(
             [sys.executable, "-m", "tests.run"], stdin=listener, env=everything, cwd=ROOT
         ) as original:
-            yield {**environment, ADDRESS: address, LIKE: likeness(everything)}
-            original.terminate()
+            try:
+                yield {**environment, ADDRESS: address, LIKE: likeness(everything)}
+            finally:
+                original.terminate()
