@@ -142,7 +142,6 @@ UNIQUE_TOKEN_IDS: Final = 15  # no token gets the ID of a deleted one that is st
 REVOKED_SECRETS: Final = 15  # a secret that was reported lost or deleted for good doesn't return
 REVOKED_USERS: Final = 15  # an import doesn't undo the disabling or the deletion of a user by others
 LOST_APPS: Final = 15  # a reported loss also ends apps with a serial number, and reaches deleted users by their name
-RANDOM_NONCES: Final = 15  # new journal segments give each record a random nonce
 RETIRED_SETTINGS: Final = 15  # a retired setting can no longer get its unsafe value
 RESYNC_TIMES: Final = 15  # a token records when it was resynchronized
 ALL_LOCK_NOTICES: Final = 15  # the user is also told of an ordinary lock without a password
