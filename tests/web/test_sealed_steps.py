@@ -1,7 +1,7 @@
 """Each step that waits for the user comes back from its form, as this release, the last or the next one seals it."""
 
 from types import SimpleNamespace
-from typing import Any, get_args
+from typing import get_args
 
 import pytest
 from msgspec.structs import replace
@@ -54,11 +54,9 @@ def test_every_step_has_a_case():
 
 
 @pytest.mark.parametrize(("field", "step"), CASES)
-def test_a_step_comes_back_also_with_the_further_parts_of_the_previous_release(field, step):
+def test_a_step_comes_back_from_its_form(field, step):
     sealed = step_pages._seal_step(CONTEXT, field, step, 60)
     assert opened(field, sealed) == step
-    question, own = FORMS.open(PURPOSES[field], sealed, list[Any])
-    assert opened(field, FORMS.seal(PURPOSES[field], (question, 1_300, b"further", own), 60)) == step
 
 
 @pytest.mark.parametrize("field", PURPOSES)

@@ -35,9 +35,7 @@ OF_NODES: Final = {
     "backup_overdue": "The newest verified backup is more than twice as old as `schedule_s`.",
     "backup_written": "A scheduled backup is complete and verified.",
     "backups_pruned": "The backup folder was full, and the files beyond the retention were removed.",
-    "call_audio_dropped": "A call heard only senders other than its peer. See the trunk's `media_networks`.",
     "call_failed": "A call failed because of a bug; report it with this line.",
-    "call_keys_ignored": "A call ignored its keys, because this system can't filter the senders of audio. Use SRTP.",
     "call_refused": "A call was refused because of its certificate or its roles.",
     "certificate_ends_soon": "The node has started with a certificate that expires in less than 30 days.",
     "certificate_in_use": "The node uses a new certificate.",
@@ -193,6 +191,8 @@ OF_CONNECTORS: Final = {
     "waiting_for_repair": "A container's secret is unusable, or its node refuses its key or its data; see `reason`.",
     "waiting_for_cluster": "A container with an empty volume can neither join nor create a cluster yet.",
     "waits_for_approval": "The synchronization would disable or remove many users; see `watchword directory status`.",
+    "call_audio_dropped": "A call heard only senders other than its peer. See the trunk's `media_networks`.",
+    "call_keys_ignored": "A call ignored its keys, because this system can't filter the senders of audio. Use SRTP.",
 }
 OF_PASSWORD_CHECKS: Final = {
     "directory_server_failed": "A server of `[ldap]` failed or is slow, and is now asked last. `problem` says why.",
