@@ -225,6 +225,7 @@ async def test_rules_show_the_typed_name_and_store_the_id(desk):
         return parse_site_file((await desk.operator.get_rules()).file)["rules"][-1]["applications"]
 
     await add(desk, "oidc", name="Wiki, Team", peers=URL)
+    await desk.cluster.frontend.verify("nobody", "000000", application="Other")  # this makes it a known application
     assert await saved("/rules/edit", "wiki, team\nOther") == ["wiki-team", "Other"]
     assert ">Wiki, Team\nOther</textarea>" in (await desk.get("/rules/edit?rule=1")).text
     assert "Access is denied." in (await desk.get("/rules/explain?user=anna&application=Wiki, Team")).text

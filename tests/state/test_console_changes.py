@@ -57,6 +57,7 @@ def test_any_order_of_changes_gives_what_a_certificate_would_have_stored():
             expected["applications"][name] = options_of(name, application, details)
             desk.check()
         expected["applications"]["wiki"]["token_lifetime_s"] = 3600
+        expected["applications"]["berlin"]["password"] = "passcode"
         expected["organization"] = expected.get("organization", {}) | {"name": text, "logo": f"secret:{LOGO}"}
         assert parse_site_file(desk.file) == expected
         assert desk.change("berlin", VPN, details=Details()) == desk.change("berlin", VPN) == "ok"
