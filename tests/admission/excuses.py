@@ -47,6 +47,7 @@ CALLS = {
     "concerns a key or certificate with which the site proves itself to others": """
         Site/ChangeSamlKey Site/StoreCertificate
     """,
+    "stages a part of a file, which only a drawn call puts into effect": "Rules/PutRulesPart",
     "renews the certificate of an agent or of root, which has expired without being revoked": "Site/RenewExpired",
 }
 
@@ -60,6 +61,7 @@ COMMANDS = {
         rules forwarded, rules show, settings show, site check, site history, status, support-bundle, token export,
         token list, user deleted, user identity, user list, user show, version, web languages
     """,
+    "checks a proof, and neither issues nor revokes anything": "verify",
     "runs a program that acts only by calls": """
         connector alerts, connector imports, connector mail, connector push, connector syslog, connector texts,
         connector voice, container, ldap, radius, up, web entra people

@@ -122,6 +122,7 @@ def restore_installed(history: History, kit: Kit, *options: str) -> None:
     history.record_recovery(" ".join(["restores with the kit", *options]))
     if first.kek.read_bytes() != site.kek.read_bytes():
         record_new_kek(history, shutil.copy(first.kek, site.root / f"{history.new_name('kek')}.key"))
+    first.configure_keys(kek=site.kek)  # in place of the unit's credential
     site.start([first])
     if "kit" in restored:
         site.add_operator(by=first.folder / "root/.watchword")

@@ -80,6 +80,14 @@ class Machine:
         }
         (self.agent / "agent.toml").write_text(tomlkit.dumps(options))
 
+    def configure_keys(self, **files: Path) -> None:
+        """Name the node's `kek`, or its `next_kek` during a rotation."""
+        document = tomlkit.parse(self.configuration.read_text())
+        table = next(each for each in (document, *document.values()) if isinstance(each, dict) and "kek" in each)
+        table.pop("next_kek", None)
+        table.update({option: f"file:{file}" for option, file in files.items()})
+        self.configuration.write_text(tomlkit.dumps(document))
+
     def run_as_root(self, *words, typed: str = ""):
         """Run a command that needs an installed machine, and return its answer."""
         launcher = Path(__file__).with_name("installed.py"), self.folder, self.port + 4
@@ -90,8 +98,7 @@ class Machine:
     def _start(self, name, *words) -> None:
         if name not in self.processes:
             self.site.commands_seen.append([str(word) for word in words if not isinstance(word, Path)])
-            environment = self.site.environment | {"CREDENTIALS_DIRECTORY": str(self.credentials)}
-            self.processes[name] = Process(*map(str, words), environment=environment)
+            self.processes[name] = Process(*map(str, words), environment=self.site.environment)
 
     def send_signal(self, number: signal.Signals) -> None:
         self.processes["node"].process.send_signal(number)

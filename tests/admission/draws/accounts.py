@@ -124,8 +124,8 @@ def lock_and_unlock(history: History) -> None:
         if history.site.attempt("verify", user.name, code, "--application", INTRANET).returncode == 0:
             history.report(token, "is locked out, but gets in", INTRANET)
             return
-        history.command(*command.split(), user.name, opens=[user.exists])
-        history.check_changed()
+        history.command(*command.split(), user.name)
+        history.check(lambda each: each is token)
 
 
 @draw(3)

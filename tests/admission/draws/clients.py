@@ -191,7 +191,7 @@ def move_gateway_secret(history: History) -> None:
     history.site.edit_site_file(
         lambda file: file["applications"][former.gateway].update(secret=f"secret:{name}"), caller
     )
-    history.site.attempt("secret", "remove", former_name, by=caller)
+    history.site.run("secret", "remove", former_name, by=caller)
     record_secret(history, caller, former, value)
 
 
@@ -235,11 +235,13 @@ class Kit:
 
 
 def keep_kit(history: History, file: Path, passphrase: str) -> Kit:
-    """Store a new kit away from the machines, and try its recovery key from now on."""
+    """Store a new kit away from the machines, and try its recovery key, which replaces the former kit's."""
     site, name = history.site, history.new_name("kit")
     copy = shutil.copy(file, site.root / f"{name}.txt")
     site.run("kit", "open", copy, "--out", name, typed=f"{passphrase}\n")
-    return Kit(copy, passphrase, history.issue(OPERATOR, BackupKey(site.root / name / "recovery.key", KIT)))
+    earlier = [key for key in history.find(BackupKey) if key.recipient == KIT]
+    key = history.issue(OPERATOR, BackupKey(site.root / name / "recovery.key", KIT), replaces=earlier)
+    return Kit(copy, passphrase, key)
 
 
 @draw(needs_all_machines=True)
@@ -274,19 +276,11 @@ def record_new_kek(history: History, file) -> None:
 def rotate_key_encryption_key(history: History) -> None:
     site = history.site
     site.run("key", "new", file := site.root / f"{history.new_name('kek')}.key")
-
-    def configure(**keys: str) -> None:
-        for machine in site.machines:
-            document = tomlkit.parse(machine.configuration.read_text())
-            table = next(each for each in (document, *document.values()) if isinstance(each, dict) and "kek" in each)
-            table.pop("next_kek", None)
-            table.update(keys)
-            machine.configuration.write_text(tomlkit.dumps(document))
-
-    configure(next_kek=f"file:{file}")
-    wait_for(lambda: site.attempt("key", "rotate", "--kek", file, by="desk").returncode == 0, "the rotation")
-    configure(kek=f"file:{file}")
     for machine in site.machines:
+        machine.configure_keys(next_kek=file)
+    wait_for(lambda: site.attempt("key", "rotate", "--kek", file, by="desk").returncode == 0, "the rotation")
+    for machine in site.machines:
+        machine.configure_keys(kek=file)
         machine.stop()
         site.start([machine])
     site.start_agents()

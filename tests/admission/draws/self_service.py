@@ -66,8 +66,9 @@ def enroll_by_link(history: History) -> None:
 
     history.site.caller().email_setup_link(user.name, access=access_to(INTRANET))
     issue_link(take_emailed_link(history, user))
-    history.site.run("user", "enroll", user.name, by="desk")
-    issue_link(take_emailed_link(history, user))
+    for command in ("enroll", "enrol"):
+        history.site.run("user", command, user.name, by="desk")
+        issue_link(take_emailed_link(history, user))
     issue_link(history.site.caller("desk").show_link(user.name).secret)
     session = portal.open_session(link=links[-1].link).session
     add_passkey(history, user, session)

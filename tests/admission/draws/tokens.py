@@ -148,4 +148,5 @@ def resynchronize_token(history: History) -> None:
     token = history.pick(token for token in tokens if history.holds(token.needs_at(token.applications[0])))
     token.attempt(history, token.applications[0])  # this passes skipped codes
     token.counter.position += 50
-    history.command("token", "resync", token.token_id, token.counter.press(), token.counter.press(), opens=token.gates)
+    history.command("token", "resync", token.token_id, token.counter.press(), token.counter.press())
+    history.check(lambda each: each is token)
