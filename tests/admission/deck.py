@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass
 
 from tests.admission.history import History, NothingToDraw
@@ -9,21 +10,25 @@ from tests.admission.history import History, NothingToDraw
 
 @dataclass(frozen=True)
 class Draw:
-    """`copies`: how often it is in the deck. `needs_all_machines`: it would wait for a machine that is down."""
+    """`copies`: how often it is in the deck. `needs_all_machines`: it would wait for a machine that is down.
+
+    `prepare` makes a subject for it, if a history is about to end without having played it.
+    """
 
     play: Callable[[History], None]
     copies: int
     needs_all_machines: bool
+    prepare: Callable[[History], object] | None
 
 
 DRAWS: list[Draw] = []
 
 
-def draw(copies: int = 1, *, needs_all_machines: bool = False):
+def draw(copies: int = 1, *, needs_all_machines: bool = False, prepare=None):
     """Add a function to the deck. It makes a change at the site, and records in the model what that must do."""
 
     def add(play):
-        DRAWS.append(Draw(play, copies, needs_all_machines))
+        DRAWS.append(Draw(play, copies, needs_all_machines, prepare))
         return play
 
     return add
@@ -58,7 +63,10 @@ class Deck:
         """Go on until every draw has been played. Other changes give a subject to those that have none."""
         for _ in range(50):
             for each in self._unplayed():
-                self._play(each)
+                if not self._play(each) and each.prepare:
+                    with suppress(NothingToDraw):
+                        each.prepare(self._history)
+                    self._play(each)
             if not self._unplayed():
                 return
             self.play(5)

@@ -14,8 +14,10 @@ def test_whoever_was_shut_out_stays_out_and_everybody_else_gets_in(tmp_path_fact
     root = tmp_path_factory.mktemp("site")
     history = run_history(root, SEED, DEFAULT_DECK, rounds=len(DEFAULT_DECK), changes=10, environment={})
 
-    assert not history.violations, "\n\n".join(history.violations)
-    assert find_missing(history.site) == [], "draw these, or excuse them in excuses.py"
+    problems = [*history.violations]
+    problems += [f"{name} is neither drawn nor excused in excuses.py" for name in find_missing(history.site)]
     kinds = {kind for kind, _ in history.attempts}
-    one_sided = [kind for kind in kinds if not (history.attempts[kind, True] and history.attempts[kind, False])]
-    assert one_sided == [], "these credentials were never both accepted and refused"
+    for kind in sorted(kinds):
+        if not (history.attempts[kind, True] and history.attempts[kind, False]):
+            problems.append(f"no {kind} was accepted, or none was refused")
+    assert not problems, "\n\n".join(problems)

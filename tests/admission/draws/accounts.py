@@ -62,8 +62,8 @@ def add_user(history: History) -> None:
 
 
 @draw(5)
-def disable_user(history: History) -> None:
-    user = history.pick(user for user in history.find_users(*EVERYONE) if history.holds(user.is_enabled))
+def disable_user(history: History, origins: tuple[str, ...] = EVERYONE) -> None:
+    user = history.pick(user for user in history.find_users(*origins) if history.holds(user.is_enabled))
     history.command("user", "disable", user.name, shuts=[user.is_enabled, *sessions_of(history, user)])
 
 
@@ -81,20 +81,20 @@ def block_user(history: History) -> None:
     history.command("user", "block", user.name, "--reason", "ticket", shuts=shut)
 
 
-@draw(2)
+@draw(2, prepare=block_user)
 def unblock_user(history: History) -> None:
     user = history.pick(user for user in history.find_users(*EVERYONE) if not history.holds(user.is_unblocked))
     history.command("user", "unblock", user.name, opens=[user.is_unblocked])
 
 
 @draw(3)
-def delete_user(history: History) -> None:
-    user = history.pick(history.find_users("staff", "file", "portal"))
+def delete_user(history: History, origins: tuple[str, ...] = ("staff", "file", "portal")) -> None:
+    user = history.pick(history.find_users(*origins))
     user.permanent_id = history.site.caller().get_permanent_id(user.name)
     history.command("user", "delete", user.name, "--yes", shuts=ends_with_user(history, user))
 
 
-@draw(3)
+@draw(3, prepare=delete_user)
 def restore_user(history: History) -> None:
     """A restore to a time at which the user didn't exist leaves nothing to restore."""
     deleted = [user for user in history.users if not user.is_own_user and history.model.is_shut(user.exists)]
@@ -104,7 +104,7 @@ def restore_user(history: History) -> None:
     history.command("user", "restore", user.name, "--id", user.permanent_id, "--yes", opens=[user.exists])
 
 
-@draw()
+@draw(prepare=lambda history: delete_user(history, ("staff",)))
 def forget_user(history: History) -> None:
     """Imported users are left out, because they would count as new."""
     deleted = [user for user in history.users if user.origin == "staff" and history.model.is_shut(user.exists)]
@@ -129,12 +129,12 @@ def lock_and_unlock(history: History) -> None:
 
 
 @draw(3)
-def report_lost_phone(history: History) -> None:
-    user = history.pick(history.find_users(*EVERYONE))
+def report_lost_phone(history: History, user: User | None = None) -> None:
+    user = user or history.pick(history.find_users(*EVERYONE))
     history.command("user", "lost", user.name, "--yes", shuts=ends_with_phone(history, user), kind=LOSS)
 
 
-@draw(2)
+@draw(2, prepare=lambda history: report_lost_phone(history, set_phone_number(history)))
 def release_numbers(history: History) -> None:
     numbers = [number for number in history.find(PhoneNumber) if history.holds(number.holder.is_known, number.is_valid)]
     number = history.pick(number for number in numbers if history.model.is_shut(number.is_released))
@@ -146,12 +146,13 @@ def new_number(history: History) -> str:
 
 
 @draw(3)
-def set_phone_number(history: History) -> None:
+def set_phone_number(history: History) -> User:
     user, number = history.pick(history.find_users("staff", "portal")), new_number(history)
     caller = history.chance.choice(STAFF)
     history.site.run("user", "set", user.name, "--phone", number, "--allow", "call", by=caller)
     history.issue(caller, PhoneNumber(number, user), replaces=history.find(PhoneNumber, user))
     forget_sessions(history, user)
+    return user
 
 
 def forget_sessions(history: History, user: User) -> None:
@@ -180,7 +181,7 @@ def issue_bypass(history: History) -> None:
     give_bypass(history, pick_active(history, *EVERYONE))
 
 
-@draw()
+@draw(prepare=issue_bypass)
 def revoke_bypass(history: History) -> None:
     code = history.pick(code for code in history.find(BypassCode) if history.holds(code.gates, code.holder.is_known))
     caller = history.chance.choice(STAFF)
@@ -220,7 +221,7 @@ def import_pin(history: History) -> None:
     record_pin(history, "hr", user, digits)
 
 
-@draw()
+@draw(prepare=set_pin)
 def change_pin(history: History) -> None:
     pins = [pin for pin in history.find(Pin) if history.holds(pin.gates) and find_working_token(history, pin.holder)]
     pin, digits = history.pick(pins), new_pin(history)
@@ -278,7 +279,7 @@ def approve_device_of_staff(history: History) -> None:
     history.command("user", "approve", user.name, "--yes", opens=role.gates)
 
 
-@draw()
+@draw(prepare=grant_console_role)
 def revoke_console_role(history: History) -> None:
     role = history.pick(role for role in history.find(ConsoleRole) if history.holds(role.needs_at("console")))
     history.command("user", "role", role.holder.name, "none", shuts=[role.is_valid])

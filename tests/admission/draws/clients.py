@@ -35,7 +35,7 @@ def add_client(history: History) -> Certificate:
     return history.issue(caller, Certificate(name, name))
 
 
-@draw()
+@draw(prepare=add_client)
 def renew_client(history: History) -> None:
     """A copy of the profile gets the new certificate. The former one stays valid."""
     former = pick_valid(history, Certificate, lambda each: each.client.startswith("client"))
@@ -44,7 +44,7 @@ def renew_client(history: History) -> None:
     history.issue(former.client, Certificate(copy, former.client))
 
 
-@draw(2)
+@draw(2, prepare=add_client)
 def revoke_client(history: History) -> None:
     client = pick_valid(history, Certificate, lambda each: each.client.startswith("client")).client
     history.command("client", "revoke", client, shuts=find_of_client(history, client))
@@ -69,7 +69,7 @@ def add_program(history: History) -> None:
     history.issue(caller, Certificate(name, name))
 
 
-@draw(needs_all_machines=True)
+@draw(needs_all_machines=True, prepare=add_program)
 def remove_program(history: History) -> None:
     name = pick_valid(history, Certificate, lambda each: each.client.startswith("program")).client
     history.command("application", "remove", name, "--yes", shuts=find_of_client(history, name))
@@ -86,7 +86,7 @@ def invite_machine(history: History) -> None:
     history.command("machine", "set", machine, "--services", "portal", "--location", "dmz")
 
 
-@draw()
+@draw(prepare=invite_machine)
 def remove_machine(history: History) -> None:
     certificate = pick_valid(history, MachineCertificate)
     history.command("machine", "remove", certificate.client, "--yes", shuts=[certificate.is_valid])
@@ -106,7 +106,7 @@ def add_api_key(history: History) -> None:
     )
 
 
-@draw()
+@draw(prepare=add_api_key)
 def revoke_api_key(history: History) -> None:
     key = pick_valid(history, ApiKey)
     history.command("api-key", "revoke", key.key_name, shuts=[key.is_valid])

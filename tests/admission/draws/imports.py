@@ -3,7 +3,8 @@
 import csv
 
 from tests.admission.deck import draw
-from tests.admission.draws.tokens import find_devices, sessions_of
+from tests.admission.draws.accounts import disable_user
+from tests.admission.draws.tokens import find_devices, sessions_of, shut_device
 from tests.admission.factors import Counter, CounterToken
 from tests.admission.history import History, NothingToDraw
 from tests.admission.profiles import STAFF
@@ -25,7 +26,9 @@ def write_table(history: History, name: str, header: list[str], rows: list[list]
 
 
 def write_users(history: History, users: list[User]) -> str:
-    return write_table(history, "users.csv", ["user", "group"], [[user.name, "Payroll"] for user in users])
+    return write_table(
+        history, "users.csv", ["user", "group", "enabled"], [[user.name, "Payroll", "yes"] for user in users]
+    )
 
 
 def write_tokens(history: History, tokens: list[ImportedToken], status: str = "active") -> str:
@@ -75,7 +78,7 @@ def import_revocation(history: History) -> None:
     history.model.record("hr", f"imports {token.counter.name} as revoked", shuts=shut)
 
 
-@draw()
+@draw(prepare=lambda history: disable_user(history, ("file",)))
 def revive_user(history: History) -> None:
     """Only the named user returns, although the file has all."""
     if history.release:
@@ -86,7 +89,14 @@ def revive_user(history: History) -> None:
     history.check(lambda each: each.holder in list_users(history))
 
 
-@draw()
+def delete_imported_token(history: History) -> None:
+    token = history.pick(
+        each for each in list_tokens(history) if each.counter.is_hardware and each in find_devices(history)
+    )
+    shut_device(history, token, "token", "delete", token.token_id, gates=[token.is_kept])
+
+
+@draw(prepare=delete_imported_token)
 def revive_token(history: History) -> None:
     if history.release:
         raise NothingToDraw
