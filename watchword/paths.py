@@ -13,7 +13,7 @@ from pathlib import Path
 
 
 class PathUnreadable(OSError):
-    """It is unknown whether `filename` exists, or what that folder contains."""
+    """The path in `filename` can't be examined, so its existence or its contents are unknown."""
 
 
 def exists(path: str | Path, *, follow: bool = True) -> bool:

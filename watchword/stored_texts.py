@@ -70,7 +70,7 @@ def check_exact(data: bytes) -> None:
 
 
 def check_toml_1_0(data: bytes) -> None:
-    """Raises UnusableFile if release 0.11.0 can't read this readable text on Python 3.14."""
+    """Raises UnusableFile if the text needs TOML 1.1, which release 0.11.0 can't read on Python 3.14."""
     if found := next(find_new_syntax(as_typed(stored_text_of(data))), None):
         raise UnusableFile(
             f"line {found.line} has {found.what}, which a machine with the previous release may be unable to read",

@@ -66,7 +66,8 @@ def found_site(history: History, stack: ExitStack) -> None:
     site.form()
     site.run("settings", "set", "passkey_domain", PORTAL.removeprefix("https://"), "app_address", APP, *CALL_LIMITS)
     for name in (INTRANET, PAYROLL, *PROGRAMS):
-        site.run("application", "add", name, "--program", "--password-checked", *["--own-users"] * (name in PROGRAMS))
+        own_users = ["--own-users"] if name in PROGRAMS else []
+        site.run("application", "add", name, "--program", "--password-checked", *own_users)
         site.point_profile(name, site.machines)
     add_profiles(site)
     history.command("phones", "allow", "DE", "--home", opens=[CALLS_ARE_ALLOWED])

@@ -75,7 +75,7 @@ def follow_token(transaction: Transaction, key: bytes) -> None:
     else:
         is_stopped = record.is_stopped
     holders = record.former_holders
-    # A deleted token without a serial number needs no holder: its secret is stopped, and it can't return to the stock.
+    # A deleted token without a serial number can't return to the stock, so its former holder isn't recorded.
     if before and before.user_id and (after.user_id != before.user_id if after else before.serial):
         holders = tuple(sorted({*holders, *_identify_holder(earlier, before, before.user_id)}))
     if len(holders) > _HOLDER_DIGESTS_MAX:
