@@ -28,7 +28,7 @@ from cluster.node.certificates.x509 import days_left, identity_of
 from cluster.node.configuration.options import LoadedConfiguration, load_configuration
 from cluster.node.directory import DATA_FILE, check_writable, holder_of, journal_directory
 from cluster.node.errors import AddressError, CertificateError, NodeError
-from cluster.node.fence_files import fence_advice
+from cluster.node.histories.fence_files import fence_advice
 from cluster.node.key_ring import load_keks
 from cluster.node.recovery_advice import advise_on_changed_address, advise_on_expired_certificate, advise_on_older_copy
 from cluster.node.storage.last_known_good import (

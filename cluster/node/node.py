@@ -16,7 +16,7 @@ import uvloop
 from grpc import aio
 from structlog.typing import FilteringBoundLogger
 
-from cluster.node import fencing, interpreter
+from cluster.node import interpreter
 from cluster.node.authority_replacement import follow_authority
 from cluster.node.backup.automatic_backups import AutomaticBackups
 from cluster.node.backup.on_demand_backups import free_bytes, make_on_demand_backups
@@ -40,17 +40,18 @@ from cluster.node.container import SERVICES_STARTING, control_file
 from cluster.node.errors import EXIT_STOPPED, AddressError, errno_of, exit_code_of_failure
 from cluster.node.events.reader import TrailReader
 from cluster.node.events.trail import DIRECTORY, TrailLimits
-from cluster.node.fence_files import read_fence, write_fence
-from cluster.node.fence_rules import Fence, notice_of
 from cluster.node.file_reloader import FileReloader
+from cluster.node.histories import fencing
+from cluster.node.histories.fence_files import read_fence, write_fence
+from cluster.node.histories.fence_rules import Fence, notice_of
+from cluster.node.histories.notices import Notices
+from cluster.node.histories.pausing import Pausing
 from cluster.node.known_addresses import DnsWatch, keep_addresses
 from cluster.node.logs import Threshold
 from cluster.node.measures import Measures
 from cluster.node.metrics.exposition import Sources
 from cluster.node.metrics.port import metrics_responder
-from cluster.node.notices import Notices
 from cluster.node.open_files import connections_max, raise_limit
-from cluster.node.pausing import Pausing
 from cluster.node.problems import Problems
 from cluster.node.recovery_advice import advise_on_changed_address
 from cluster.node.scrub.scrub import Scrub

@@ -7,9 +7,9 @@ import time
 
 import pytest
 
-from cluster.node import fence_rules, fencing
 from cluster.node.certificates.tls_files import peer_contexts
 from cluster.node.configuration.options import load_configuration
+from cluster.node.histories import fence_rules, fencing
 from cluster.node.restore.restored_node import begin_incarnation
 from cluster.node.restore.source import recover_source
 from cluster.raft.fence_notice import Notice, encode_notice

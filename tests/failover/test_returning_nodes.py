@@ -10,7 +10,7 @@ from dataclasses import replace
 import pytest
 
 from cluster.node.configuration.options import load_configuration
-from cluster.node.pause_watch import LONG_PAUSE_MS, WAIT_S
+from cluster.node.histories.pause_watch import LONG_PAUSE_MS, WAIT_S
 from cluster.node.restore.revocations.choice import UNREVIEWED_MAX
 from tests.support.end_to_end.fixtures import start
 from tests.support.end_to_end.running import Process, code, enrol, free_ports, wait_for

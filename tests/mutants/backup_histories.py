@@ -4,7 +4,6 @@ from cluster.node.backup.archiver import Archiver
 from cluster.node.backup.backup_directory import BackupDirectory
 from cluster.node.backup.log_positions import LogPoint
 from cluster.node.backup.own_history_check import OwnHistoryCheck
-from cluster.node.restore import histories
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
 
@@ -58,7 +57,7 @@ _ROWS = (
     (
         "history_takes_the_newest",
         LIVE,
-        histories._choose_newest,
+        choosing._choose_newest,
         "is_rival(other, newest)",
         "False",
         "a_copy_that_wrote_beside_the_live_site_needs_a_choice",
@@ -67,7 +66,7 @@ _ROWS = (
     (
         "history_trusts_a_fence",
         LIVE,
-        histories.is_rival,
+        choosing.is_rival,
         "other.written_ms > newest.written_ms or ",
         "",
         _REPLACED,

@@ -2,8 +2,8 @@
 
 from dataclasses import dataclass
 
-from cluster.node import fence_files, fence_rules
 from cluster.node.events import earlier_trails
+from cluster.node.histories import fence_files, fence_rules
 from cluster.raft import fence_notice
 from cluster.state import restored_state
 from cluster.state.members import failovers

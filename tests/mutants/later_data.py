@@ -1,6 +1,5 @@
 """Mutants for what a restore or a failover learns from later data, and for the used codes of a secret."""
 
-from cluster.node.restore import histories
 from cluster.state import codes_used_later, restored_state
 from cluster.state.tokens import serial_numbers, used_codes
 from tests.mutants.credentials import editing
@@ -19,7 +18,7 @@ _ROWS = (
      "a_history_under_other_keys_adds_one_jump_and_retires_the_key"),
     ("later_lists_inherited_changes", differences.list_undone, "each not in inherited", "True",
      "an_abandoned_history_lists_a_secret_only_if_it_has_changed_that_itself"),
-    ("later_takes_the_abandoned_history", histories.limit_to_origin, "origin is None", "True",
+    ("later_takes_the_abandoned_history", choosing.limit_to_origin, "origin is None", "True",
      "a_time_before_a_restored_sites_first_backup_is_not_taken_from_the_abandoned_history"),
 )
 # fmt: on

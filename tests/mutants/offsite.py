@@ -3,7 +3,6 @@
 from agent.offsite.copying import Copier
 from agent.offsite.progress import Freshness
 from agent.offsite.store import Store
-from cluster.node.restore import histories
 from cluster.services.site.offsite import OffsiteCopies
 from frontends.site.offsite import OffsiteOptions
 from tests.mutants.credentials import editing
@@ -42,7 +41,7 @@ _ROWS = (
         ("copies", "a_file_that_is_replaced_during_the_restore_stops_it", _RAISES),
     ),
     (
-        ("offsite_prefer_a_trial_restore", TRUST, histories._choose_newest, "is_rival(other, newest)", "False"),
+        ("offsite_prefer_a_trial_restore", TRUST, choosing._choose_newest, "is_rival(other, newest)", "False"),
         ("copies", "a_trial_restore_does_not_replace_the_cluster_that_went_on", _RAISES),
     ),
     (

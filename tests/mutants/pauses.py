@@ -1,9 +1,9 @@
 """Mutants for the fence after a restore, the hold after a revert, and the state of backups."""
 
-from cluster.node import fence_rules
 from cluster.node.backup.backup_directory import BackupDirectory
 from cluster.node.backup.period_watch import PeriodWatch
-from cluster.node.pause_watch import PauseWatch
+from cluster.node.histories import fence_rules
+from cluster.node.histories.pause_watch import PauseWatch
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
 

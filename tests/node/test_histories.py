@@ -12,8 +12,8 @@ import pytest
 from cluster.node.backup.archiver import AHEAD, SECOND_COPY
 from cluster.node.backup.backup_directory import OTHER_WRITER_MS
 from cluster.node.errors import DirectoryError
+from cluster.node.histories.choosing import HistorySelector
 from cluster.node.restore.archive_source import recover_from_archive
-from cluster.node.restore.histories import HistorySelector
 from cluster.node.restore.state_copy import RecoveredState
 from cluster.node.storage.replay import Until
 from cluster.raft.entries import stamp_of

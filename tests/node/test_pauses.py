@@ -6,10 +6,10 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.node.backup.archiver import AHEAD
-from cluster.node.fence_rules import IGNORED_KEPT, fence_for, notice_of, with_ignored
-from cluster.node.pause_file import read_pauses
-from cluster.node.pause_watch import ELECTION_DELAY_S, WAIT_S, FolderFinding, PauseWatch
-from cluster.node.pauses import KEPT, Pauses
+from cluster.node.histories.fence_rules import IGNORED_KEPT, fence_for, notice_of, with_ignored
+from cluster.node.histories.pause_file import read_pauses
+from cluster.node.histories.pause_watch import ELECTION_DELAY_S, WAIT_S, FolderFinding, PauseWatch
+from cluster.node.histories.pauses import KEPT, Pauses
 from cluster.raft.fence_notice import decode_notice, encode_notice
 from cluster.services.problems.comparisons import find_record_problems
 from cluster.state.core.codec import pack, pack_group

@@ -10,8 +10,8 @@ import pytest
 
 from cluster.node.directory import DirectoryLock, received_path
 from cluster.node.errors import DataRefusedError, DirectoryError, NewerDataError, NodeError
+from cluster.node.histories.choosing import HistorySelector
 from cluster.node.restore.archive_source import ARCHIVE
-from cluster.node.restore.histories import HistorySelector
 from cluster.node.restore.source import BACKUP, NODE, recover_source
 from cluster.node.storage.replay import Until
 from cluster.state.apply import Position

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 import pytest
 
 from cluster.node.errors import NodeError
-from cluster.node.restore.histories import HistorySelector
+from cluster.node.histories.choosing import HistorySelector
 from cluster.node.restore.plan import RestorePlan
 from cluster.node.restore.restored_node import restore, restore_in_memory
 from cluster.node.storage.replay import Until

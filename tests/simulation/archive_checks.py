@@ -4,7 +4,7 @@ import re
 from dataclasses import dataclass
 
 from cluster.node.errors import DataRefusedError, DirectoryError, NewerDataError
-from cluster.node.restore.histories import NO_CHOICE, HistorySelector
+from cluster.node.histories.choosing import NO_CHOICE, HistorySelector
 from cluster.node.restore.source import RecoveredState, recover_from_archive
 from cluster.node.storage.replay import Until
 from cluster.raft import entries as envelopes

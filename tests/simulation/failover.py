@@ -12,9 +12,9 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from cluster.node import fence_files, fence_rules
 from cluster.node.consensus.proposer import QueueFull, Unavailable
-from cluster.node.fencing import AGAIN_S
+from cluster.node.histories import fence_files, fence_rules
+from cluster.node.histories.fencing import AGAIN_S
 from cluster.node.restore.restored_node import begin_incarnation
 from cluster.node.restore.source import recover_from_node
 from cluster.raft import fence_notice
@@ -217,7 +217,7 @@ class FailoverHistory:
         self._blocked = [(a, b) for a in names for b in names if self._is_apart(a, b)]
         self._network.block(self._blocked)
 
-    # -- notices, as in cluster.node.fencing and cluster.raft.peer_connection ----------------------------------------
+    # -- notices, as in cluster.node.histories.fencing and cluster.raft.peer_connection --------------------------------
     def _announce(self) -> None:
         self.world.after(AGAIN_S, self._announce)
         machines = [each for side in self._sides for each in side.machines]

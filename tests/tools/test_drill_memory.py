@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.node.restore.histories import HistorySelector
+from cluster.node.histories.choosing import HistorySelector
 from cluster.state.apply import State
 from tests.support.console.verdicts import console_verdict
 from tests.support.end_to_end.fixtures import start

@@ -26,7 +26,7 @@ CONNECTIONS = {
     "agent/machine/host.py": "sends nothing",
     "agent/machine/network.py": "only with a floating address",
     "agent/probes.py": "confined",
-    "cluster/node/fencing.py": "only after a failover, which a trial refuses",
+    "cluster/node/histories/fencing.py": "only after a failover, which a trial refuses",
     "cluster/node/line_server.py": LIVE_ONLY,
     "cluster/node/service_manager.py": "a Unix socket",
     "cluster/node/time_service.py": "only to other members, and a trial has none",

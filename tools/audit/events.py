@@ -277,7 +277,7 @@ def _search_in_backups(
     session: Session, request: events_pb2.ReadEventsRequest, copies: _Copies, trace: bool
 ) -> ExitCode:
     from cluster.node.errors import NodeError
-    from cluster.node.restore.histories import HistorySelector
+    from cluster.node.histories.choosing import HistorySelector
     from datastore.errors import DatastoreError
     from tools.audit import from_backups
     from tools.nodes.errors import print_node_error

@@ -11,7 +11,7 @@ from agent.node_units import why_stopped
 from cluster.node.bootstrap import CONFIGURATION_FILE
 from cluster.node.configuration.options import load_configuration
 from cluster.node.errors import NodeError
-from cluster.node.fence_files import fence_advice
+from cluster.node.histories.fence_files import fence_advice
 from cluster.node.recovery_advice import advise_on_changed_address, advise_on_expired_certificate, advise_on_older_copy
 from watchword.profile import Profile
 

@@ -10,8 +10,8 @@ from typing import Final
 from cluster.node.backup.mounts import read_mounts
 from cluster.node.backup.sharing import FolderKind, has_mark
 from cluster.node.errors import DataRefusedError, DirectoryError
+from cluster.node.histories.choosing import HistorySelector
 from cluster.node.restore.archive_source import NO_GOOD_BACKUP
-from cluster.node.restore.histories import HistorySelector
 from cluster.node.restore.state_copy import RecoveredState
 from cluster.services.problems.comparisons import AHEAD
 from cluster.state.apply import Position

@@ -7,7 +7,7 @@ doesn't continue theirs, and the failover must read it in their place.
 from dataclasses import replace
 
 from cluster.node.errors import NodeError
-from cluster.node.restore.histories import HistorySelector
+from cluster.node.histories.choosing import HistorySelector
 from cluster.node.restore.state_copy import RecoveredState
 from cluster.state.members.foreign_entries import foreign_entry
 from datastore.errors import DatastoreError

@@ -13,10 +13,11 @@ from agent.machine.client_files import request_of
 from agent.machine.host import NODE, this_host
 from agent.machine.ownership import hand_over_on_exit
 from agent.machine.service import start_command
-from cluster.node import bootstrap, fence_files
+from cluster.node import bootstrap
 from cluster.node.backup.file_check import check_backup
 from cluster.node.clock import system_wall_ms
 from cluster.node.errors import NodeError
+from cluster.node.histories import fence_files
 from cluster.node.restore.state_copy import RecoveredState
 from cluster.state.apply import State
 from cluster.state.members.origins import origins_of

@@ -9,9 +9,9 @@ from typing import Any, Final, NamedTuple
 
 from agent.machine.host import NODE
 from agent.machine.service import start_command
-from cluster.node import fence_files
 from cluster.node.clock import system_wall_ms
-from cluster.node.fence_rules import plan_takeover
+from cluster.node.histories import fence_files
+from cluster.node.histories.fence_rules import plan_takeover
 from cluster.node.restore.plan import RestorePlan
 from cluster.node.restore.restored_node import PROFILE_FILE, restore
 from cluster.node.restore.revocations.choice import Answer

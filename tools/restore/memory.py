@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 from agent.directory import IN_MEMORY, file_system_of
 from agent.machine.host import this_host
 from cluster.node.directory import DATA_FILE
-from cluster.node.restore.histories import HistorySelector
+from cluster.node.histories.choosing import HistorySelector
 from cluster.node.storage.replay import EVERYTHING, Until
 from datastore.backups.files import BackupFiles
 from datastore.backups.listing import list_directory

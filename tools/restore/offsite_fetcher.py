@@ -23,7 +23,7 @@ from agent.offsite.listing import Copies, Copy, group_by_incarnation
 from agent.offsite.store import Store
 from cluster.node.backup.log_positions import LogFile, read_archive_points, read_backup_points
 from cluster.node.errors import DataRefusedError
-from cluster.node.restore.histories import (
+from cluster.node.histories.choosing import (
     NO_CHOICE,
     History,
     HistorySelector,

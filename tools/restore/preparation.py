@@ -14,8 +14,8 @@ from agent.machine import host as hosts
 from cluster.node.certificates.checks import check_authority
 from cluster.node.configuration.options import BackupOptions
 from cluster.node.errors import CertificateError, DataRefusedError, DirectoryError
+from cluster.node.histories.choosing import HistorySelector
 from cluster.node.restore.damage import count_rest, describe_damage
-from cluster.node.restore.histories import HistorySelector
 from cluster.node.restore.period_replay import END_MS, Observer, PeriodReplay, ReplayResult
 from cluster.node.restore.revocations.choice import Choice, list_unmatched_callers, merge_histories
 from cluster.node.restore.revocations.model import Kind, Revocation

@@ -3,7 +3,7 @@
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from cluster.node.restore.histories import HistorySelector
+from cluster.node.histories.choosing import HistorySelector
 from cluster.node.restore.revocations.choice import Answer
 from cluster.node.storage.replay import EVERYTHING, Until
 from datastore.backups.files import BackupFiles

@@ -1,6 +1,6 @@
 """Decides whether a restored cluster tells the former nodes that it has replaced them.
 
-A node obeys that notice only if it was down at the time of the restore (`cluster/node/pauses.py`). But one node of a
+A node obeys that notice only if it was down at the time of the restore (`pauses.py`). But one node of a
 running site may happen to be off, so a restore beside a site with a quorum sends no notice at all.
 """
 

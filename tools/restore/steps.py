@@ -5,8 +5,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+from cluster.node.histories.choosing import HistorySelector
 from cluster.node.restore.damage import count_rest
-from cluster.node.restore.histories import HistorySelector
 from cluster.node.restore.plan import RestorePlan
 from cluster.node.restore.restored_node import Restoration, restore_in_memory, write_restored
 from cluster.node.restore.revocations.choice import parse_answer

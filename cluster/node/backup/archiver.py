@@ -27,8 +27,8 @@ from cluster.node.backup.problems import (
     describe_hanging_folder,
     is_disk_full,
 )
+from cluster.node.histories.pause_watch import FolderFinding
 from cluster.node.offload import SingleTaskWorker
-from cluster.node.pause_watch import FolderFinding
 from cluster.services.problems.comparisons import AHEAD, explain_foreign_entry
 from cluster.state.apply import State
 from cluster.state.members.commands import RecordForeignHistory

@@ -20,8 +20,8 @@ from cluster.node.backup.schedule import BackupSchedule
 from cluster.node.backup.sharing import FolderKind, SharingWatch
 from cluster.node.configuration.options import BackupOptions
 from cluster.node.consensus.proposer import Unavailable
+from cluster.node.histories.pause_watch import FolderFinding
 from cluster.node.offload import SingleTaskWorker, WorkerThread
-from cluster.node.pause_watch import FolderFinding
 from cluster.raft.entries import stamp_of
 from cluster.state.apply import Snapshot, State
 from cluster.state.clients.commands import HoldNodeLease

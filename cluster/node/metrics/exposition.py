@@ -149,7 +149,7 @@ def collect_current_state(sources: Sources) -> Iterator[Metric]:
     status = sources.views.cluster_status()
     engine = consensus.engine.status()
     yield _sample("serving", sources.views.serving)
-    yield _sample("fenced", 0)  # see `cluster.node.fencing`
+    yield _sample("fenced", 0)  # see `cluster.node.histories.fencing`
     yield from _collect_cluster(status, engine)
     yield from _collect_peers(status, engine)
     yield from _collect_phones(consensus, status)

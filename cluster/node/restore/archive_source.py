@@ -6,9 +6,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import replace
 
 from cluster.node.errors import DataRefusedError, DirectoryError, NodeError
-from cluster.node.progress import OnProgress, no_progress
-from cluster.node.restore import renamed_files
-from cluster.node.restore.histories import (
+from cluster.node.histories.choosing import (
     NO_CHOICE,
     History,
     HistorySelector,
@@ -18,6 +16,8 @@ from cluster.node.restore.histories import (
     limit_to_origin,
     select_cluster_histories,
 )
+from cluster.node.progress import OnProgress, no_progress
+from cluster.node.restore import renamed_files
 from cluster.node.restore.state_copy import (
     COPY_ERRORS,
     AfterMomentError,
@@ -66,7 +66,7 @@ def recover_from_archive(
 ) -> RecoveredState:
     """Recovers the state at the recovery target from a directory of backups and archive files.
 
-    1. Choose the history, as `histories` describes.
+    1. Choose the history, as `histories.choosing` describes.
     2. Take its newest good backup that was not made after the target.
     3. Apply the archived entries that follow the backup, up to the target.
 

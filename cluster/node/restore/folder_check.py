@@ -12,9 +12,9 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from cluster.node.errors import DataRefusedError, DirectoryError
+from cluster.node.histories.choosing import HistorySelector
 from cluster.node.restore.archive_source import apply_archives, recover_from_archive
 from cluster.node.restore.damage import describe_damage
-from cluster.node.restore.histories import HistorySelector
 from cluster.node.restore.state_copy import StateCopy, read_copy
 from cluster.node.storage.replay import EVERYTHING
 from datastore.archive import verify_archive

@@ -10,13 +10,13 @@ from dataclasses import dataclass, field, replace
 from typing import Final, Protocol
 
 from cluster.node.errors import DataRefusedError, DirectoryError, NewerDataError, NodeError
+from cluster.node.histories.choosing import History, HistorySelector, Undecided, find_named_history, is_rival
 from cluster.node.restore.archive_source import (
     apply_archives,
     find_histories,
     list_applied_archives,
     make_no_backup_error,
 )
-from cluster.node.restore.histories import History, HistorySelector, Undecided, find_named_history, is_rival
 from cluster.node.restore.state_copy import StateCopy, read_copy
 from cluster.node.storage.replay import EVERYTHING, Until
 from cluster.state.apply import State

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from cluster.node.backup.backup_directory import TEMPORARY_SUFFIX
-from cluster.node.restore.histories import HistorySelector
+from cluster.node.histories.choosing import HistorySelector
 from cluster.node.restore.state_copy import RecoveredState
 from cluster.node.storage.replay import EVERYTHING, Until
 from datastore.archive import KIND_ARCHIVE, find_embedded_archive_name, parse_archive_name

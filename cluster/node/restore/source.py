@@ -12,9 +12,9 @@ from pathlib import Path
 
 from cluster.node.directory import DATA_FILE, JOURNAL, holder_of, journal_directory, received_path
 from cluster.node.errors import DataRefusedError, DirectoryError, NewerDataError
+from cluster.node.histories.choosing import NO_CHOICE, HistorySelector
 from cluster.node.progress import OnProgress, no_progress
 from cluster.node.restore.archive_source import ARCHIVE, recover_from_archive
-from cluster.node.restore.histories import NO_CHOICE, HistorySelector
 from cluster.node.restore.state_copy import (
     COPY_ERRORS,
     AfterMomentError,

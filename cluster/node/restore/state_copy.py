@@ -5,8 +5,8 @@ from dataclasses import dataclass, field
 
 from cluster.node.backup.file_check import check_backup
 from cluster.node.errors import DataRefusedError
+from cluster.node.histories.choosing import History
 from cluster.node.progress import OnProgress, no_progress
-from cluster.node.restore.histories import History
 from cluster.node.restore.revocations.model import Revocation
 from cluster.node.storage.replay import Until
 from cluster.state.apply import State

@@ -1,4 +1,4 @@
-"""Finds the histories in a folder of backups and archive files. It reads no more than `histories` needs to choose."""
+"""Finds the histories in a folder of backups and archive files. It reads no more than is needed to choose one."""
 
 import os
 from collections.abc import Callable, Iterable, Sequence
@@ -9,7 +9,7 @@ from functools import partial
 import msgspec
 
 from cluster.node.backup.log_positions import UNREADABLE, LogFile, read_archive_points, read_backup_points
-from cluster.node.restore.histories import NO_CHOICE, History, HistorySelector, find_last_by_name, histories_of
+from cluster.node.histories.choosing import NO_CHOICE, History, HistorySelector, find_last_by_name, histories_of
 from cluster.state.members.records import ORIGINS, Origin
 from datastore.backups.listing import ArchiveFile, IncarnationFiles
 from datastore.backups.names import parse_backup_name

@@ -9,7 +9,7 @@ import time
 from contextlib import contextmanager
 from itertools import count
 
-from cluster.node.pause_watch import LONG_PAUSE_MS
+from cluster.node.histories.pause_watch import LONG_PAUSE_MS
 from tests.install.kubernetes.surroundings import CURL, S3_SERVER, copy_off_site, create_bucket
 from tests.install.kubernetes.workstation import SECRET_PROBLEM, WATCHWORD
 from tests.install.machines import wait_for

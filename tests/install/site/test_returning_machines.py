@@ -2,7 +2,7 @@
 
 import time
 
-from cluster.node.pause_watch import LONG_PAUSE_MS
+from cluster.node.histories.pause_watch import LONG_PAUSE_MS
 from tests.install.gateway import ACCEPTED, Token
 from tests.install.installation import KIT, join_arguments
 from tests.install.machines import DOMAIN, Machine, wait_for

@@ -10,7 +10,7 @@ from random import Random
 
 from agent.offsite.access import Stored
 from agent.offsite.copying import Copier, incarnation_of
-from cluster.node.restore.histories import HistorySelector
+from cluster.node.histories.choosing import HistorySelector
 from cluster.raft.entries import pack_groups
 from datastore.archive import archive_name, write_archive
 from datastore.backups.files import BackupFiles

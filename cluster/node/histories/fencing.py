@@ -16,8 +16,8 @@ from structlog.typing import FilteringBoundLogger
 
 from cluster.node.certificates.listening_sockets import listen
 from cluster.node.certificates.tls_files import peer_contexts
-from cluster.node.fence_files import describe_fence
-from cluster.node.fence_rules import Fence
+from cluster.node.histories.fence_files import describe_fence
+from cluster.node.histories.fence_rules import Fence
 from cluster.node.metrics.exposition import CONTENT_TYPE
 from cluster.node.metrics.port import JSON
 from cluster.node.metrics.responder import HttpResponder, Page

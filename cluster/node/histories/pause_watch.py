@@ -21,7 +21,7 @@ from enum import Enum, auto
 from typing import Final, Protocol
 
 from cluster.node.clock import JUMP_MS_MIN
-from cluster.node.pauses import Pauses
+from cluster.node.histories.pauses import Pauses
 from cluster.state.apply import State
 from cluster.state.core.commands import Command
 from cluster.state.members.commands import ConfirmRevert

@@ -9,10 +9,10 @@ from structlog.typing import FilteringBoundLogger
 
 from cluster.node.backup.archiver import SECOND_COPY
 from cluster.node.consensus.consensus import Consensus
-from cluster.node.fence_files import describe_second_copy, read_lifted_fences, write_lifted_fences
-from cluster.node.fence_rules import RIVALS_KEPT, Fence, fence_for, with_ignored
+from cluster.node.histories.fence_files import describe_second_copy, read_lifted_fences, write_lifted_fences
+from cluster.node.histories.fence_rules import RIVALS_KEPT, Fence, fence_for, with_ignored
+from cluster.node.histories.pause_watch import PauseWatch
 from cluster.node.offload import WorkerThread
-from cluster.node.pause_watch import PauseWatch
 from cluster.raft.fence_notice import Notice
 
 COPY_REPORTED_S: Final = 30.0  # a running copy repeats its notice every few seconds

@@ -9,7 +9,7 @@ import msgspec
 
 from cluster.node.directory import FENCED
 from cluster.node.errors import DataRefusedError
-from cluster.node.fence_rules import Fence, with_ignored
+from cluster.node.histories.fence_rules import Fence, with_ignored
 from cluster.raft.fence_notice import Notice
 from datastore.files import RealFiles
 from datastore.private_files import replace_file

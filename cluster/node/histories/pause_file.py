@@ -14,8 +14,8 @@ import msgspec
 from structlog.typing import FilteringBoundLogger
 
 from cluster.node.directory import PAUSES
+from cluster.node.histories.pauses import Pauses
 from cluster.node.offload import WorkerThread, run_in
-from cluster.node.pauses import Pauses
 from datastore.private_files import replace_file
 
 LAST_WRITE_S: Final = 2.0

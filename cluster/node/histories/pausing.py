@@ -6,8 +6,8 @@ from structlog.typing import FilteringBoundLogger
 
 from cluster.node.cluster_views import ClusterViews
 from cluster.node.consensus.consensus import Consensus
-from cluster.node.pause_file import PauseFile, read_pauses
-from cluster.node.pause_watch import FolderFinding, PauseWatch
+from cluster.node.histories.pause_file import PauseFile, read_pauses
+from cluster.node.histories.pause_watch import FolderFinding, PauseWatch
 from cluster.node.storage.opened_node import last_stamp_ms
 from cluster.services.errors import ErrorKind
 from cluster.state.apply import State
