@@ -4,6 +4,7 @@ from cluster.node.backup.archiver import Archiver
 from cluster.node.backup.backup_directory import BackupDirectory
 from cluster.node.backup.log_positions import LogPoint
 from cluster.node.backup.own_history_check import OwnHistoryCheck
+from cluster.node.histories import choosing
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
 

@@ -1,5 +1,6 @@
 """Mutants for what a restore or a failover learns from later data, and for the used codes of a secret."""
 
+from cluster.node.histories import choosing
 from cluster.state import codes_used_later, restored_state
 from cluster.state.tokens import serial_numbers, used_codes
 from tests.mutants.credentials import editing

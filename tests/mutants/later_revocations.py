@@ -1,7 +1,7 @@
 """Mutants for the revocations that a recovery keeps, and for its continuing of an older source."""
 
 from cluster.node.restore import restored_node
-from cluster.node.restore.revocations import choice, ledger
+from cluster.node.restore.revocations import choice, comparison, ledger
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
 from tools.restore import later_histories
@@ -26,7 +26,7 @@ MUTANTS = (
     ),
     _row(
         "recovery_keeps_the_name_that_a_program_has_erased",
-        (ledger.RevocationLedger._note_command, "event.kind in _ERASURES", "event.kind == 'user_forgotten'"),
+        (comparison.Comparison.of_command, "event.kind in _ERASURES", "event.kind == 'user_forgotten'"),
         "tests/recovery/test_owned_users.py::test_a_user_whom_both_have_deleted_stays_out[op-False]",
     ),
     _row(

@@ -3,6 +3,7 @@
 from agent.offsite.copying import Copier
 from agent.offsite.progress import Freshness
 from agent.offsite.store import Store
+from cluster.node.histories import choosing
 from cluster.services.site.offsite import OffsiteCopies
 from frontends.site.offsite import OffsiteOptions
 from tests.mutants.credentials import editing

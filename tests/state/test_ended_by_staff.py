@@ -6,8 +6,8 @@ import pyotp
 import pytest
 from msgspec.structs import replace
 
+from cluster.node.restore.revocations.comparison import Comparison
 from cluster.node.restore.revocations.ledger import RevocationLedger
-from cluster.node.restore.revocations.matching import UserMatcher
 from cluster.node.restore.revocations.repeating import repeat_revocations
 from cluster.state.core.commands import Barrier
 from cluster.state.core.records import Role
@@ -334,7 +334,7 @@ def test_what_a_restore_revokes_again_stays_ended(site):
     backup = reloaded(site.state)
     site.ok(UnassignToken("S1"))
     site.ok(SetMembership("ben", "VPN", member=False))
-    revocations = RevocationLedger(UserMatcher(backup), site.now_ms).conclude(site.state, backup, 0)
+    revocations = RevocationLedger(Comparison(backup, site.now_ms).conclude(site.state, backup, 0), backup)
     site.state = reincarnate(backup, successor(site.now_ms), Options())[0]
     assert repeat_revocations(site.state, revocations) == []
     assert import_hardware(site, "ben").field == "ended_by_staff", REASSIGNED

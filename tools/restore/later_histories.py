@@ -39,8 +39,8 @@ from cluster.node.restore.history_replay import (
     group_by_history,
 )
 from cluster.node.restore.retired_keys import SiteKeys
+from cluster.node.restore.revocations.comparison import Comparison
 from cluster.node.restore.revocations.ledger import RevocationLedger
-from cluster.node.restore.revocations.matching import UserMatcher
 from cluster.node.restore.revocations.model import Revocation
 from cluster.node.restore.source import BACKUP
 from cluster.node.restore.state_copy import RecoveredState, StateCopy
@@ -153,7 +153,7 @@ class _LaterHistoryScan:
         self._now_ms = source.choice.now_ms or 0
         self._foreign_entry = foreign_entry(recovered.state)
         self._histories = self._group_histories()
-        self._matcher = UserMatcher(recovered.state)
+        self._comparison = Comparison(recovered.state, self._now_ms)
         self._findings = LaterFindings()
         self._proven_use = LaterTokenUse()
         self._unproven_use = LaterTokenUse()
@@ -363,7 +363,7 @@ class _LaterHistoryScan:
 
     def _replay_to_end(self, replay: HistoryReplay, fork: StateCopy | None, *, is_proven: bool) -> None:
         use = self._proven_use if is_proven else self._unproven_use
-        ledger = RevocationLedger(self._matcher, self._now_ms)
+        ledger = RevocationLedger(self._comparison, self._recovered.state)
         baseline = self._find_baseline(replay.parts, fork)
 
         def on_load(state: State, *, is_fork: bool = False) -> None:

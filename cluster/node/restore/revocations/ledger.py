@@ -12,84 +12,34 @@ The last state doesn't show that Ben was disabled, but the ledger still does. So
 """
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
-from dataclasses import dataclass, field, replace
-from functools import partial
-from typing import Final
+from dataclasses import replace
 
-from cluster.node.restore.revocations import of_access, of_credentials, of_tokens, of_users
-from cluster.node.restore.revocations.matching import UserMatcher
-from cluster.node.restore.revocations.model import Kind, Repeat, Revocation, Target, caller_of
-from cluster.state.api_keys.records import API_KEYS
+from cluster.node.restore.revocations.comparison import (
+    TOKEN_KINDS,
+    CommandEffect,
+    Comparison,
+    Shown,
+    has_gone_with_subject,
+)
+from cluster.node.restore.revocations.model import Kind, Revocation, Target, caller_of
 from cluster.state.apply import State
-from cluster.state.clients.records import ROLES
 from cluster.state.core.command_registry import Handler
 from cluster.state.core.commands import Command
-from cluster.state.core.context import Context, Reads
-from cluster.state.core.names import client_name, client_prefix
-from cluster.state.core.results import ChangeEvent, Event, Result
+from cluster.state.core.context import Context
+from cluster.state.core.results import Result
 from cluster.state.core.store import Transaction
-from cluster.state.rules.records import MEMBERSHIPS, RULE_LISTS
 from cluster.state.sessions.commands import OfSession
 from cluster.state.sign_in.commands import ChangePin
-from cluster.state.sign_in.records import PINS
-from cluster.state.site.records import MACHINES, PERMISSIONS, SECRETS
-from cluster.state.tokens.records import TOKENS
-from cluster.state.users.records import DELETED_USERS, FORMER_USERS, USERS
-
-Shown = dict[Target, Revocation]
-
-_SITE_TABLES: Final = (ROLES, API_KEYS, MACHINES, SECRETS, RULE_LISTS, PERMISSIONS)
-_USER_TABLE_NAMES: Final = frozenset(table.name for table in of_users.TABLES)
-_WATCHED_TABLE_NAMES: Final = _USER_TABLE_NAMES | {table.name for table in _SITE_TABLES}
-_TOKEN_KINDS: Final = frozenset({Kind.TOKEN_DELETED, Kind.TOKEN_DISABLED, Kind.TOKEN_UNASSIGNED})
-_ACCESS_KINDS: Final = frozenset({Kind.RULES_CHANGED, Kind.GROUPS_CHANGED})
-# The events by which a caller makes a revocation of these kinds, even if another caller has made it already.
-_CONFIRMED_BY: Final[Mapping[str, tuple[Kind, ...]]] = {
-    "user_disabled": (Kind.USER_DISABLED,),
-    "user_left": (Kind.USER_DISABLED,),
-    "user_blocked": (Kind.USER_BLOCKED,),
-    "user_deleted": (Kind.USER_DELETED,),
-    "owned_user_erased": (Kind.USER_DELETED,),
-    "phone_lost": (Kind.PHONE_LOST, Kind.PHONE_CHANGED, Kind.TOKEN_DELETED),
-    "token_added": (Kind.USER_ENROLLED,),
-    "token_confirmed": (Kind.USER_ENROLLED,),
-    "token_assigned": (Kind.USER_ENROLLED, Kind.TOKEN_UNASSIGNED),
-    "token_unassigned": (Kind.TOKEN_UNASSIGNED,),
-    "token_disabled": (Kind.TOKEN_DISABLED,),
-    "token_deleted": (Kind.TOKEN_DELETED,),
-    "token_erased": (Kind.TOKEN_DELETED,),
-    "client_revoked": (Kind.CLIENT_REVOKED,),
-    "api_key_revoked": (Kind.API_KEY_REVOKED,),
-}
-# Likewise, those by which a caller lifts one.
-_LIFTED_BY: Final[Mapping[str, Kind]] = {
-    "user_enabled": Kind.USER_DISABLED,
-    "user_unblocked": Kind.USER_BLOCKED,
-    "token_enabled": Kind.TOKEN_DISABLED,
-    "token_restored": Kind.TOKEN_DELETED,
-}
-_ERASURES: Final = frozenset({"user_forgotten", "owned_user_erased"})
-_WATCHED_EVENTS: Final = frozenset({*_CONFIRMED_BY, *_LIFTED_BY, *_ERASURES})
-
-
-@dataclass(slots=True)
-class _Scope:
-    """What is compared: users by their names in either state, tokens, and the keys of other tables by table name."""
-
-    users: set[str] = field(default_factory=set)
-    token_ids: set[str] = field(default_factory=set)
-    keys: defaultdict[str, set[bytes]] = field(default_factory=lambda: defaultdict(set))
+from cluster.state.users.records import DELETED_USERS
 
 
 class RevocationLedger:
     """Follows one replay. Call `follow` with each state that it begins or goes on from, and `conclude` at its end."""
 
-    def __init__(self, matcher: UserMatcher, now_ms: int) -> None:
-        self._matcher = matcher
-        self._restored = matcher.restored
-        self._now_ms = now_ms
+    def __init__(self, comparison: Comparison, restored: State) -> None:
+        self._comparison = comparison
+        self._restored = restored
         self._by_target: defaultdict[Target, dict[str, Revocation]] = defaultdict(dict)  # and then by caller
         self._before_gap: set[Target] = set()  # unread entries may have changed these since
         self._has_gap = False
@@ -105,43 +55,20 @@ class RevocationLedger:
     def _watch(self, handler: Handler) -> Handler:
         def handle(transaction: Transaction, command: Command, context: Context) -> Result:
             result = handler(transaction, command, context)
-            events = [event for event in result.events if event.kind in _WATCHED_EVENTS]
-            if events or any(table in _WATCHED_TABLE_NAMES for table, _ in transaction.writes):
-                # An error would change the command's result. Without this note, its changes only lack their caller.
-                with suppress(Exception):
-                    self._note_command(transaction, command, events, caller_of(context.client_short))
+            # An error would change the command's result. Without this note, its changes only lack their caller.
+            with suppress(Exception):
+                if effect := self._comparison.of_command(transaction, result.events):
+                    self._note_command(effect, command, caller_of(context.client_short))
             return result
 
         return handle
 
-    def _note_command(self, transaction: Transaction, command: Command, events: list[Event], caller: str) -> None:
-        earlier = transaction.without_changes()
-        scope = _Scope()
-        for table, key in transaction.writes:
-            if table in _USER_TABLE_NAMES:
-                scope.users.add(key.decode())
-            elif table in _WATCHED_TABLE_NAMES:
-                scope.keys[table].add(key)
-        scope.users.update(event.user_id for event in events if event.user_id)
-        own_names = self._find_restored_names((earlier, transaction), scope.users)
-        scope.users.update(own_names.values())
-
-        confirmed: set[tuple[Kind, str]] = set()
-        lifted: set[Target] = set()
-        for event in events:
-            name = own_names.get(event.user_id, event.user_id)
-            subjects = [name, *self._widen_scope(scope, transaction, event, name)]
-            confirmed.update((kind, subject) for kind in _CONFIRMED_BY.get(event.kind, ()) for subject in subjects)
-            if event.kind in _LIFTED_BY:
-                lifted.add(Target(_LIFTED_BY[event.kind], event.token_id or name))
-            if event.kind in _ERASURES:
-                for forgotten in of_users.list_forgotten(self._matcher, earlier, transaction, event.user_id):
-                    self._add(forgotten, caller)
-
-        before = self._compare(earlier, scope)
-        after = self._compare(transaction, scope)
+    def _note_command(self, effect: CommandEffect, command: Command, caller: str) -> None:
+        before, after, confirmed, lifted, erased = effect
+        for revocation in erased:
+            self._add(revocation, caller)
         for target, revocation in before.items():
-            if target not in after and not _has_gone_with_subject(revocation, after):
+            if target not in after and not has_gone_with_subject(revocation, after):
                 lifted.add(target)
         for target in lifted - after.keys():
             self._lift(target, caller)
@@ -153,30 +80,6 @@ class RevocationLedger:
                 continue
             is_own_pin = target.kind is Kind.PIN_CHANGED and isinstance(command, ChangePin | OfSession)
             self._add(replace(revocation, needs_review=False) if is_own_pin else revocation, caller)
-
-    def _find_restored_names(self, states: Iterable[Reads], names: Collection[str]) -> dict[str, str]:
-        """The restored names of the users who have these names in any of the later states."""
-        matches = ((name, self._matcher.match(later, name)) for later in states for name in names)
-        return {name: match.name for name, match in matches if match is not None}
-
-    def _widen_scope(self, scope: _Scope, transaction: Transaction, event: Event, name: str) -> list[str]:
-        """Add the tokens and credentials that an event concerns, and return their names. `name` is its user's."""
-        subject = event.subject if isinstance(event, ChangeEvent) else ""
-        if event.kind == "client_revoked":
-            identity = client_prefix(self._restored.identity.cluster_id) + subject
-            scope.keys[ROLES.name].add(identity.encode())
-            return [client_name(identity)]
-        if event.kind == "api_key_revoked":
-            key_name = subject.split("/")[1]
-            scope.keys[API_KEYS.name].add(key_name.encode())
-            return [key_name]
-        token_ids = [event.token_id] if event.token_id else []
-        if event.kind == "phone_lost":
-            token_ids += of_tokens.list_token_ids(self._restored, name)
-        elif event.kind == "token_deleted":
-            token_ids += of_tokens.list_revoked_copies(self._restored, transaction, name, event.token_id)
-        scope.token_ids.update(token_ids)
-        return token_ids
 
     def _add(self, revocation: Revocation, caller: str) -> None:
         """A waiting list of rules takes effect by a directory's report, so its record says whose it is."""
@@ -198,25 +101,6 @@ class RevocationLedger:
     def _is_explained(self, revocation: Revocation) -> bool:
         return any(known.version == revocation.version for known in self._list_in_force(revocation.target))
 
-    def _compare(self, later: Reads, scope: _Scope) -> Shown:
-        restored = self._restored
-        found = [*of_users.compare_users(self._matcher, later, scope.users, self._now_ms)]
-        for token_id in scope.token_ids:
-            found += of_tokens.compare_token(self._matcher, later, token_id)
-        for key in scope.keys[ROLES.name]:
-            found += of_credentials.compare_client(restored, later, key)
-        for key in scope.keys[API_KEYS.name]:
-            found += of_credentials.compare_api_key(restored, later, key, self._now_ms)
-        for key in scope.keys[MACHINES.name]:
-            found += of_credentials.compare_machine(restored, later, key)
-        for key in scope.keys[SECRETS.name]:
-            found += of_credentials.compare_secret(restored, later, key)
-        if scope.keys[RULE_LISTS.name]:
-            found += of_access.compare_rules(self._matcher, later)
-        if scope.keys[PERMISSIONS.name]:
-            found += of_access.compare_permitted_groups(restored, later)
-        return {revocation.target: revocation for revocation in found}
-
     # At the end
 
     def conclude(self, last: State, fork: State | None, parted_ms: int) -> list[Revocation]:
@@ -225,110 +109,33 @@ class RevocationLedger:
         What the history has inherited at its `fork` is none of them. Without that state, dates decide: the history
         and the restored one were the same up to `parted_ms`.
         """
-        shown = self._compare_whole_state(last)
-        inherited = {} if fork is None or fork is self._restored else self._compare_whole_state(fork)
+        shown = self._comparison.of_whole_state(last, self._by_target)
+        inherited = (
+            {} if fork is None or fork is self._restored else self._comparison.of_whole_state(fork, self._by_target)
+        )
         found = []
         for target, by_caller in self._by_target.items():
             for revocation in by_caller.values():
-                is_lasting = target.kind is Kind.USER_FORGOTTEN or _has_gone_with_subject(revocation, shown)
+                is_lasting = target.kind is Kind.USER_FORGOTTEN or has_gone_with_subject(revocation, shown)
                 if revocation.lifted_by or target in shown or is_lasting:
                     found.append(revocation)
         for target, revocation in shown.items():
             if self._is_explained(revocation) or (self._list_in_force(target) and target not in self._before_gap):
                 continue
             is_inherited = target in inherited and inherited[target].version == revocation.version
-            if is_inherited or (fork is None and self._is_newer_here(revocation, parted_ms)):
+            if is_inherited or (fork is None and self._comparison.is_newer_here(revocation, parted_ms)):
                 continue
             if not self._follows_from_deletion(revocation, shown, last):
                 found.append(revocation)
-        return [of_credentials.check_uses(self._restored, last, each) for each in self._with_new_groups(found, last)]
-
-    def _compare_whole_state(self, later: State) -> Shown:
-        restored = self._restored
-        scope = _Scope()
-        for table in of_users.TABLES:
-            scope.users.update(key.decode() for key in restored.list_changed_keys(later, table))
-        for site_table in _SITE_TABLES:
-            scope.keys[site_table.name] = restored.list_changed_keys(later, site_table)
-        for key in restored.list_changed_keys(later, TOKENS):
-            own = restored.read(TOKENS, key)
-            other = later.read(TOKENS, key)
-            # Most have only been used.
-            if own and not (other and (own.status, own.user_id) == (other.status, other.user_id)):
-                scope.token_ids.add(key.decode())
-                scope.users.update([own.user_id] if own.user_id else [])
-        scope.token_ids.update(target.subject for target in self._by_target if target.kind in _TOKEN_KINDS)
-        shown = self._compare(later, scope)
-
-        missing = [target.subject for target in shown if target.kind is Kind.USER_DELETED]
-        found = [*of_users.compare_deleted_users(restored, later, missing, self._now_ms)]
-        found += of_users.compare_former_users(restored, later, restored.list_changed_keys(later, FORMER_USERS))
-        if later_names := self._pair_accounts(later, without=missing):
-            groups = of_access.find_followed_groups(restored, later).shared
-            for revocation in of_access.compare_memberships(restored, later, later_names, groups):
-                found.append(replace(revocation, is_routine=not self._matcher.has_user(revocation.user)))
-        return shown | {revocation.target: revocation for revocation in found}
-
-    def _pair_accounts(self, later: State, without: Collection[str] = ()) -> dict[str, str]:
-        """The later name of each account whose directory groups may differ, by its restored name."""
-        names = [key.decode() for key in self._restored.list_changed_keys(later, MEMBERSHIPS)]
-        pairs = {name: name for name in names}
-        for later_name in [*names, *(key.decode() for key in self._restored.list_changed_keys(later, USERS) if names)]:
-            match = self._matcher.match(later, later_name)
-            if match is not None and match.is_same:
-                pairs[match.name] = later_name
-        for name in without:
-            pairs.pop(name, None)
-        return pairs
-
-    def _is_newer_here(self, revocation: Revocation, parted_ms: int) -> bool:
-        """Whether the later history lacks something only because the restored one has made it after they parted."""
-        key = revocation.subject.encode()
-        if revocation.kind in {Kind.USER_DELETED, Kind.USER_FORGOTTEN}:
-            user = self._restored.read(USERS, key)
-            former = self._restored.read(FORMER_USERS, key)
-            return (user.created_ms if user else former.deleted_ms if former else 0) > parted_ms
-        if revocation.kind in _TOKEN_KINDS and (token := of_tokens.read_token(self._restored, revocation.subject)):
-            return token.created_ms > parted_ms
-        if revocation.kind is Kind.MACHINE_REMOVED and (machine := self._restored.read(MACHINES, key)):
-            return machine.enrolled_ms > parted_ms
-        if revocation.kind is Kind.PIN_CHANGED and revocation.version is None:
-            return (pin := self._restored.read(PINS, key)) is not None and pin.changed_ms > parted_ms
-        return False
+        return self._comparison.complete(found, last)
 
     def _follows_from_deletion(self, revocation: Revocation, shown: Shown, last: State) -> bool:
         """Whether a token or a name is missing only because its user was deleted, and must return with that user."""
         deletion = Target(Kind.USER_DELETED, revocation.user)
-        if deletion not in shown or revocation.kind not in {Kind.USER_FORGOTTEN, *_TOKEN_KINDS}:
+        if deletion not in shown or revocation.kind not in {Kind.USER_FORGOTTEN, *TOKEN_KINDS}:
             return False
         has_seen_all = not self._has_gap or (bool(self._list_in_force(deletion)) and deletion not in self._before_gap)
         if revocation.kind is Kind.USER_FORGOTTEN:
             return has_seen_all
         is_user_kept = last.has(DELETED_USERS, revocation.user.encode())
         return not self._has_gap or (not is_user_kept and revocation.kind is not Kind.TOKEN_DISABLED)
-
-    def _with_new_groups(self, found: list[Revocation], last: State) -> Iterator[Revocation]:
-        """Let the later rules and permitted groups bring the members of their groups along."""
-        new_groups = None
-        for revocation in found:
-            if revocation.kind not in _ACCESS_KINDS:
-                yield revocation
-                continue
-            if new_groups is None:
-                groups = of_access.find_followed_groups(self._restored, last).new
-                new_groups = of_access.read_new_groups(self._restored, last, self._pair_accounts(last), groups)
-            yield replace(revocation, repeat=partial(_repeat_in_order, new_groups.write, revocation.repeat))
-
-
-def _repeat_in_order(first: Repeat, second: Repeat, transaction: Transaction, context: Context) -> None:
-    first(transaction, context)
-    second(transaction, context)
-
-
-def _has_gone_with_subject(revocation: Revocation, shown: Shown) -> bool:
-    """Whether a state can't show a revocation any longer, because its user or token was deleted."""
-    if revocation.kind is Kind.USER_DELETED:
-        return False
-    if revocation.kind in _TOKEN_KINDS:
-        return revocation.kind is not Kind.TOKEN_DELETED and Target(Kind.TOKEN_DELETED, revocation.subject) in shown
-    return Target(Kind.USER_DELETED, revocation.user) in shown
