@@ -334,7 +334,7 @@ def test_what_a_restore_revokes_again_stays_ended(site):
     backup = reloaded(site.state)
     site.ok(UnassignToken("S1"))
     site.ok(SetMembership("ben", "VPN", member=False))
-    revocations = RevocationLedger(Comparison(backup, site.now_ms).conclude(site.state, backup, 0), backup)
+    revocations = RevocationLedger(Comparison(backup, site.now_ms), backup).conclude(site.state, backup, 0)
     site.state = reincarnate(backup, successor(site.now_ms), Options())[0]
     assert repeat_revocations(site.state, revocations) == []
     assert import_hardware(site, "ben").field == "ended_by_staff", REASSIGNED
