@@ -4,7 +4,7 @@ from cluster.node.backup.archiver import Archiver
 from cluster.node.backup.backup_directory import BackupDirectory
 from cluster.node.backup.log_positions import LogPoint
 from cluster.node.backup.own_history_check import OwnHistoryCheck
-from cluster.node.histories import choosing
+from cluster.node.histories import choosing, line
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
 
@@ -58,7 +58,7 @@ _ROWS = (
     (
         "history_takes_the_newest",
         LIVE,
-        choosing._choose_newest,
+        choosing.choose_newest,
         "is_rival(other, newest)",
         "False",
         "a_copy_that_wrote_beside_the_live_site_needs_a_choice",
@@ -67,7 +67,7 @@ _ROWS = (
     (
         "history_trusts_a_fence",
         LIVE,
-        choosing.is_rival,
+        line.is_rival,
         "other.written_ms > newest.written_ms or ",
         "",
         _REPLACED,

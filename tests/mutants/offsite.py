@@ -42,7 +42,7 @@ _ROWS = (
         ("copies", "a_file_that_is_replaced_during_the_restore_stops_it", _RAISES),
     ),
     (
-        ("offsite_prefer_a_trial_restore", TRUST, choosing._choose_newest, "is_rival(other, newest)", "False"),
+        ("offsite_prefer_a_trial_restore", TRUST, choosing.choose_newest, "is_rival(other, newest)", "False"),
         ("copies", "a_trial_restore_does_not_replace_the_cluster_that_went_on", _RAISES),
     ),
     (

@@ -25,14 +25,13 @@ from cluster.node.backup.log_positions import LogFile, read_archive_points, read
 from cluster.node.errors import DataRefusedError
 from cluster.node.histories.choosing import (
     NO_CHOICE,
-    History,
     HistorySelector,
     Undecided,
     choose_histories,
     find_last_by_name,
-    histories_of,
     limit_to_origin,
 )
+from cluster.node.histories.history import History, histories_of
 from cluster.node.restore.survey import read_origins
 from cluster.node.storage.replay import EVERYTHING, Until
 from cluster.state.core.digest import hash_to_show

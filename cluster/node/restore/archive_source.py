@@ -8,7 +8,6 @@ from dataclasses import replace
 from cluster.node.errors import DataRefusedError, DirectoryError, NodeError
 from cluster.node.histories.choosing import (
     NO_CHOICE,
-    History,
     HistorySelector,
     Undecided,
     choose_histories,
@@ -16,6 +15,7 @@ from cluster.node.histories.choosing import (
     limit_to_origin,
     select_cluster_histories,
 )
+from cluster.node.histories.history import History
 from cluster.node.progress import OnProgress, no_progress
 from cluster.node.restore import renamed_files
 from cluster.node.restore.state_copy import (

@@ -18,7 +18,8 @@ from typing import NamedTuple
 from cluster.node.backup.log_positions import LogFile, points_of
 from cluster.node.directory import journal_directory
 from cluster.node.errors import NodeError
-from cluster.node.histories.choosing import History, HistorySelector, histories_of
+from cluster.node.histories.choosing import HistorySelector
+from cluster.node.histories.history import History, histories_of
 from cluster.node.progress import OnProgress, no_progress
 from cluster.node.restore.archive_source import apply_archives, make_progress_callback
 from cluster.node.restore.source import data_files_of

@@ -10,7 +10,9 @@ from dataclasses import dataclass, field, replace
 from typing import Final, Protocol
 
 from cluster.node.errors import DataRefusedError, DirectoryError, NewerDataError, NodeError
-from cluster.node.histories.choosing import History, HistorySelector, Undecided, find_named_history, is_rival
+from cluster.node.histories.choosing import HistorySelector, Undecided, find_named_history
+from cluster.node.histories.history import History
+from cluster.node.histories.line import is_rival
 from cluster.node.restore.archive_source import (
     apply_archives,
     find_histories,

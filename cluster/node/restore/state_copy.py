@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 
 from cluster.node.backup.file_check import check_backup
 from cluster.node.errors import DataRefusedError
-from cluster.node.histories.choosing import History
+from cluster.node.histories.history import History
 from cluster.node.progress import OnProgress, no_progress
 from cluster.node.restore.revocations.model import Revocation
 from cluster.node.storage.replay import Until

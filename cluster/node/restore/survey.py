@@ -9,7 +9,8 @@ from functools import partial
 import msgspec
 
 from cluster.node.backup.log_positions import UNREADABLE, LogFile, read_archive_points, read_backup_points
-from cluster.node.histories.choosing import NO_CHOICE, History, HistorySelector, find_last_by_name, histories_of
+from cluster.node.histories.choosing import NO_CHOICE, HistorySelector, find_last_by_name
+from cluster.node.histories.history import History, histories_of
 from cluster.state.members.records import ORIGINS, Origin
 from datastore.backups.listing import ArchiveFile, IncarnationFiles
 from datastore.backups.names import parse_backup_name

@@ -85,6 +85,16 @@ class Failover(Record, frozen=True):
     peers: tuple[str, ...]  # their peer addresses
 
 
+class Reached(Record, frozen=True):
+    """The last entry that a restore or a failover has read of a history on the site's line."""
+
+    incarnation: str  # its name, such as 2-1f0c9a3e
+    index: int
+    term: int
+    stamp_ms: int
+    digest: bytes
+
+
 class Origin(Record, frozen=True):
     """The restore or failover that began an incarnation. The table's key is that incarnation's counter, in 8 bytes."""
 
@@ -100,6 +110,10 @@ class Origin(Record, frozen=True):
     joined_ms: int = 0  # when the last of them joined, or the site was complete
     migrated: tuple[str, ...] = ()  # the changes of `migrations.upgrade_records`, until they are announced
     has_undone_callers: bool = False  # the operator has undone some callers' later revocations; since version 15
+    # Since version 16, what it has taken for the site's line, and the operator's answers:
+    reached: tuple[Reached, ...] = ()
+    others: tuple[str, ...] = ()  # the names of the incarnations that were not the site's
+    undone_callers: tuple[str, ...] = ()
 
 
 class Trial(Record, frozen=True):
@@ -233,7 +247,7 @@ JOIN_CODES: Final = Table(
     "join_codes", JoinCode, restore=Restore.EMPTIED, break_in=Fate.ENDED, differences=Unlisted.ENDED
 )
 ORIGINS: Final = Table(
-    "origins", Origin, later_fields=2, restore=Restore.EXTENDED, break_in=Fate.HARMLESS, differences=Unlisted.OF_NODES
+    "origins", Origin, later_fields=5, restore=Restore.EXTENDED, break_in=Fate.HARMLESS, differences=Unlisted.OF_NODES
 )
 # At most one, under SINGLE. A drill or a trial restore must not fence the cluster that it was made from.
 FAILOVER: Final = Table(
