@@ -16,7 +16,6 @@ from watchword.parts import CONTENT_BYTES_MAX, PART_BYTES
 from watchword.v1 import authentication_pb2 as authentication
 from watchword.v1 import challenges_pb2 as challenges
 from watchword.v1 import rules_pb2 as rules
-from watchword.v1.groups_pb2 import GroupBindings
 from watchword.v1.site_pb2 import PermittedGroups
 from watchword.verification import describe_client, name_of, text
 
@@ -42,15 +41,12 @@ class ProposedChange:
     """What a review compares with the present state: a rule file, a site file, or both.
 
     `permitted_groups` are those that change, by application. `site` takes their place.
-    `bindings` and `replaces`, the present revision of the rules, are for `repeat_access`.
     """
 
     rules: bytes | None = None
     site: ProposedSite | None = None
     permitted_groups: Mapping[str, Iterable[str]] = field(default_factory=dict)
     at_once: bool = False
-    bindings: GroupBindings | None = None
-    replaces: int = 0
     application_tables: bytes = b""  # as in ReplaceRulesRequest
 
 
@@ -137,7 +133,7 @@ class RuleCalls(Calls):
 
         With `reading_s`, new directory groups are read first, for about this long at most.
         """
-        request = await self._request_for(change, dry_run=True)
+        request = await self._request_for(change)
         deadline = time.monotonic() + reading_s
         request.read_groups = reading_s > 0
         while (checked := await self._replace_rules(request)).HasField("still_reading"):
@@ -146,7 +142,7 @@ class RuleCalls(Calls):
 
     async def list_affected(self, change: ProposedChange) -> AsyncIterator[rules.AccessReview]:
         """Yield the review with all its users, page by page. `watchword.affected_users` reads the pages."""
-        request = await self._request_for(change, dry_run=True)
+        request = await self._request_for(change)
         request.list_after = ""
         while True:
             page = (await self._replace_rules(request)).review
@@ -155,15 +151,9 @@ class RuleCalls(Calls):
                 return
             request.list_after = page.next_after
 
-    async def repeat_access(self, change: ProposedChange) -> None:
-        """Change the rules, the site file and the bindings of group names in one step, as `watchword rejoin` does."""
-        await self._replace_rules(await self._request_for(change, dry_run=False))
-
-    async def _request_for(self, change: ProposedChange, *, dry_run: bool) -> rules.ReplaceRulesRequest:
+    async def _request_for(self, change: ProposedChange) -> rules.ReplaceRulesRequest:
         request = rules.ReplaceRulesRequest(
-            dry_run=dry_run,
-            replaces=change.replaces,
-            bindings=change.bindings,
+            dry_run=True,
             at_once=change.at_once,
             keeps_rules=change.rules is None,
             application_tables=change.application_tables,
@@ -175,7 +165,7 @@ class RuleCalls(Calls):
             request.site.restore_kept = site.restore_kept
             request.site.reverts = site.reverts
             for digests, content in ((request.site.file, site.file), (request.site.needs, site.needs)):
-                if dry_run and content and request.ByteSize() + len(content) <= PART_BYTES:  # so it stores nothing
+                if content and request.ByteSize() + len(content) <= PART_BYTES:  # so it stores nothing
                     request.site_parts.append(content)
                     digests.append(sha256(content).digest())
                 else:

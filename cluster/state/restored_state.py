@@ -108,7 +108,7 @@ class Options:
     - With `sends_notice`, a restore fences those of them that were down at its time.
     - With `trial`, it is only a rehearsal, and forgets the former machines.
     - `has_directories_apart` is for `migrations.upgrade_records`, and `lost_facts` for `site.lost_facts`.
-    - `has_undone_callers`: the operator has undone some callers' later revocations, which `rejoin` must not repeat.
+    - `line` goes into the new incarnation's `Origin`.
     - `stopped_ms`: the operator states that no former node has run since then. No data can show that, since an archive
       also ends when the share is lost. `seen_running_ms` is when a former node has answered this machine.
     """
@@ -122,7 +122,7 @@ class Options:
     sends_notice: bool = False
     has_directories_apart: bool = False
     lost_facts: FactsWithOwners | None = None
-    has_undone_callers: bool = False
+    line: origins.TakenLine = field(default_factory=origins.TakenLine)
     stopped_ms: int | None = None
     seen_running_ms: int = 0
 
@@ -356,7 +356,7 @@ class _StateConverter:
             before.incarnation_id,
             nodes=len(names) or 1,
             awaited=names,
-            has_undone_callers=self._options.has_undone_callers,
+            **self._options.line._asdict(),
         )
         yield ORIGINS.name, origins.key_of(successor.incarnation_counter), _encode(origin)
 

@@ -10,7 +10,6 @@ from cluster.state.core.store import TABLES
 from cluster.state.restored_state import Options
 from cluster.state.settings.commands import SetSettings
 from cluster.state.sign_in.commands import IssueBypass, IssueRecoveryCodes
-from cluster.state.tokens.commands import DeleteToken, DisableToken, ReportLost
 from cluster.state.tokens.records import TOKENS
 from cluster.state.users.commands import (
     AddUser,
@@ -26,7 +25,7 @@ from tests.support.state.accounts import Accounts
 from tests.support.state.fixtures import FRONTEND
 from tests.support.state.phones import PHONE
 from tests.support.state.restored import restore
-from tools.restore.differences import list_differences
+from tools.restore.differences import list_undone
 
 
 class Sides:
@@ -44,11 +43,12 @@ class Sides:
             DeleteUser("gone"),
         ):
             old.ok(command)
+        self.parted_ms = old.state.position.stamp_ms
         old.pass_time(1)
         self.new = restore(old.state, old.now_ms, Options(failover=failover)).driver
 
     def listed(self):
-        return [each.text for each in list_differences(self.old.state, self.new.state, self.old.now_ms)]
+        return [each.text for each in list_undone(self.old.state, self.new.state, None, self.parted_ms)]
 
 
 @pytest.fixture(params=[True, False], ids=["failover", "restore"])
@@ -77,8 +77,8 @@ def test_sign_ins_and_the_new_clusters_own_additions_are_not_listed(sides):
         (SetLocal("anna", local=False), "local mark of anna: not on the old side"),
         (SetGroupMethods("sales", ()), "group methods sales: not on the old side"),
         (AddUser("ben"), "user ben: only on the old side"),
-        (DisableUser("anna"), "the user anna was disabled"),
-        (RevokeClient("frontend"), "the certificate frontend was revoked"),
+        (DisableUser("anna"), "user anna: different on the old side (enabled)"),
+        (RevokeClient("frontend"), "certificate frontend: different on the old side (revoked_ms)"),
     ],
 )
 def test_each_change_is_listed_once(sides, change, text):
@@ -104,21 +104,3 @@ def test_the_ignored_fields_exist():
     for name, table in TABLES.items():
         if isinstance(table.differences, Listed) and table.differences.ignored:
             assert set(table.differences.ignored) <= set(table.decode.__self__.type.__struct_fields__), name
-
-
-@pytest.mark.parametrize("on_old_side", ["nothing", "deleted", "disabled", "lost"])
-def test_a_deleted_token_is_erased_if_the_old_side_has_revoked_it(sides, on_old_side):
-    token_id = sides.token_id
-    sides.new.run(DeleteToken(token_id))
-    changes = {"deleted": DeleteToken(token_id), "disabled": DisableToken(token_id), "lost": ReportLost("anna")}
-    if on_old_side in changes:
-        sides.old.ok(changes[on_old_side])
-    found = list_differences(sides.old.state, sides.new.state, sides.old.now_ms)
-    repeated = [change.repeat.keywords for change in found if change.kind == "token_deleted"]
-    assert repeated == ([{"token_id": token_id, "final": True}] if on_old_side in {"disabled", "lost"} else [])
-
-
-def test_a_deletion_is_repeated_for_good(sides):
-    sides.old.ok(DeleteToken(sides.token_id))
-    (change,) = list_differences(sides.old.state, sides.new.state, sides.old.now_ms)
-    assert change.repeat.keywords == {"token_id": sides.token_id, "final": True}

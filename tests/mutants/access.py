@@ -1,5 +1,6 @@
 """Mutants for the declarations of commands, protected groups, helpdesk scopes, and the limits of agents."""
 
+from cluster.node.restore.revocations import of_credentials
 from cluster.services.problems import calls, listing
 from cluster.services.site import agents
 from cluster.state.clients import leases
@@ -10,7 +11,6 @@ from cluster.state.site import machines
 from cluster.state.staff import scopes
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
-from tools.restore import revocations
 
 GUARDS = "each command is limited in who may use it against whom"
 _STATE, _CALLS = "tests/state/test_access.py::test_", "tests/rules/test_helpdesk_scopes.py::test_"
@@ -24,7 +24,7 @@ _SPELLING = f"{_STATE}protection_follows_other_spellings_and_renames", "was not 
 _STOCK = f"{_STATE}a_helpdesk_with_a_scope_deletes_no_token_from_the_stock", "the stock was changed"
 _LEASE = f"{_STATE}only_a_machine_that_orders_certificates_holds_their_lease", "another machine held the lease"
 _OLD_NODE = f"{_CALLS}no_scope_is_sent_to_a_cluster_that_would_ignore_it", "the scope was sent"
-_FAILOVER = f"{_CALLS}a_failover_lists_and_repeats_withdrawn_services_scopes_and_protection", "not listed"
+_FAILOVER = f"{_CALLS}a_rejoin_offers_a_limited_scope_and_only_lists_what_may_stop_a_service", "not listed"
 _REPORT = f"{_CALLS}an_agent_reports_no_program_of_another_service", "another service was reported"
 _AGENT = "tests/site/test_agent_reports.py::test_"
 _OTHERS = f"{_AGENT}an_agent_reports_nothing_about_other_services", "another service was reported"
@@ -55,6 +55,6 @@ MUTANTS = tuple(
         ("unknown-problems", calls.SiteWithProblems.ReportProblems, "each.name != UNKNOWN", "True", _HIDES),
         ("held", machines.find_holding_machine, ".intersection(", ".union(", _HOLDS),
         ("turn", leases._check_machine, "name == TURN", "False", _TURN),
-        ("withdrawn", revocations._compare_machines, "elif old_machine and", "elif False and", _FAILOVER),
+        ("withdrawn", of_credentials.compare_machine, "if other is not None and", "if False and", _FAILOVER),
     )
 )

@@ -10,14 +10,14 @@ from tools.restore import differences, history_finder, later_histories, preparat
 _FORGED = "a_forged_backup_hides_nothing_stops_nothing_and_moves_tokens_only_so_far"
 # fmt: off
 _ROWS = (
-    ("later_trusts_the_recovery_key", later_histories._LaterHistoryScan._read_history, "OpeningKeys(keys.keks)",
+    ("later_trusts_the_recovery_key", later_histories._LaterHistoryScan.read_later_histories, "OpeningKeys(keys.keks)",
      "keys", _FORGED),
     ("later_moves_tokens_any_distance", restored_state._StateConverter._limit_claim, "min(claimed, limit)", "claimed",
      _FORGED),
     ("later_ignores_renamed_nodes", history_finder.HistoryFinder.search_known_places,
      "self._search_renamed(self._request.node_directory)", "pass",
      "a_history_under_other_keys_adds_one_jump_and_retires_the_key"),
-    ("later_lists_inherited_changes", differences.list_undone, "each not in inherited", "True",
+    ("later_lists_inherited_changes", differences._without_inherited, "not in inherited", "not in ()",
      "an_abandoned_history_lists_a_secret_only_if_it_has_changed_that_itself"),
     ("later_takes_the_abandoned_history", choosing.limit_to_origin, "origin is None", "True",
      "a_time_before_a_restored_sites_first_backup_is_not_taken_from_the_abandoned_history"),

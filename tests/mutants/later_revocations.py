@@ -1,5 +1,6 @@
 """Mutants for the revocations that a recovery keeps, and for its continuing of an older source."""
 
+from cluster.node.histories import line
 from cluster.node.restore import restored_node
 from cluster.node.restore.revocations import choice, comparison, ledger
 from tests.mutants.credentials import editing
@@ -7,6 +8,7 @@ from tests.mutants.mutant import Mutant, Test
 from tools.restore import later_histories
 
 _TESTS = "tests/recovery/test_revocations.py::test_"
+_ACROSS = "tests/recovery/test_across_recoveries.py::test_"
 
 
 def _row(name, edit, test, complaint="revocations: "):
@@ -21,7 +23,7 @@ MUTANTS = (
     ),
     _row(
         "recovery_forgets_what_preceded_a_deletion",
-        (ledger.RevocationLedger.conclude, " or is_lasting", ""),
+        (ledger._lasts, " or has_gone_with_subject(entry.revocation, shown)", ""),
         f"{_TESTS}many_revocations_need_an_answer_and_only_the_named_callers_are_undone",
     ),
     _row(
@@ -31,8 +33,27 @@ MUTANTS = (
     ),
     _row(
         "recovery_keeps_what_an_attempt_has_repeated",
-        (choice.merge_histories, "not is_named", "True"),
-        f"{_TESTS}a_second_attempt_undoes_what_the_first_has_kept",
+        (ledger.RevocationLedger._follow_conversion, "converted is None or", "True or"),
+        f"{_ACROSS}what_a_recovery_converts_keeps_its_first_caller",
+        "line: ",
+    ),
+    _row(
+        "recovery_repeats_what_an_attempt_has_undone",
+        (ledger.RevocationLedger._pass_recovery, "Answer(origin.undone_callers)", "Answer()"),
+        f"{_ACROSS}what_a_recovery_has_undone_stays_undone",
+        "line: ",
+    ),
+    _row(
+        "recovery_loses_what_an_attempt_could_not_read",
+        (ledger.RevocationLedger._pass_recovery, "elif is_read:", "else:"),
+        f"{_ACROSS}what_a_recovery_could_not_read_is_in_force_at_the_second_attempt",
+        "line: ",
+    ),
+    _row(
+        "recovery_takes_a_practice_copy_for_the_site",
+        (line._continues, "not is_rival(last, history)", "True"),
+        f"{_ACROSS}a_failover_only_names_what_a_practice_copy_has_revoked",
+        "line: ",
     ),
     _row(
         "recovery_takes_all_forged_revocations",

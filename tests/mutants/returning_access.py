@@ -1,15 +1,17 @@
 """Mutants for `site revert` and `rejoin`."""
 
+from cluster.node.histories import line
+from cluster.node.restore.revocations import offers
 from cluster.state.rules import bindings, permitted
 from cluster.state.site import reverting
 from connectors.directory import cluster
 from tests.mutants.directory import _of
 from tools.failover import repeating
-from tools.restore import access, revocations
 
 REVERT = "a revert brings back who may enter"
 REJOIN = "nobody gains by a rejoin"
 _OWN, _HISTORY = "rules/test_revert_and_rejoin.py::test_", "rules/test_access_histories.py::test_"
+_REJOINS = "recovery/test_rejoins.py::test_"
 _OTHER_GROUPS = "the revert has changed the permitted groups"
 
 # fmt: off
@@ -26,18 +28,12 @@ MUTANTS = (
     *_of(REVERT, f"{_OWN}a_connector_that_is_in_the_middle_of_a_run_does_not_undo_a_revert",
          ("revert-keeps-members", bindings._bind_unread, "misses=MISSES_UNTIL_GONE", "misses=0", "still count"),
          ("revert-overwritten", bindings.not_read_yet, "if each.id and", "if False and", "was bound again")),
-    *_of(REJOIN, f"{_OWN}a_rejoin_repeats_a_conversion_as_a_whole",
-         ("rejoin-rules-alone", access.plan_repetition, "site if access.permitted else None", "None", "rules_changed")),
-    *_of(REJOIN, f"{_OWN}a_rejoin_repeats_nothing_over_a_change_of_the_new_side",
-         ("rejoin-overwrites", access.last_access_change_ms, "state.read(ACCESS_CHANGED, SINGLE) or 0", "0",
-          "was overwritten")),
-    *_of(REJOIN, f"{_OWN}only_an_operator_at_a_terminal_repeats_a_gain",
-         ("rejoin-unreviewed", repeating.offer_to_repeat, "gains=reviews.gains(review)", "gains=False", "has gained")),
-    *_of(REJOIN, f"{_OWN}yes_repeats_no_wider_role_or_scope",
-         ("rejoin-promotes", revocations._compare_staff, "gains = old_staff is not None", "gains = False",
-          "gained by --yes")),
-    *_of(REJOIN, f"{_OWN}a_rejoin_keeps_the_devices_of_a_deleted_user",
-         ("rejoin-destroys", revocations._compare_tokens, "token_id in restorable", "False", "a device was destroyed")),
+    *_of(REJOIN, f"{_REJOINS}yes_repeats_only_what_the_recovery_has_not_read",
+         ("rejoin-repeats-the-undone", line.find_last_read, "if read:", "if False:", "rejoin: ")),
+    *_of(REJOIN, f"{_REJOINS}nothing_overrides_what_the_site_has_changed_since",
+         ("rejoin-overwrites", repeating.plan_calls, "not in decided", "not in ()", "rejoin: "),
+         ("rejoin-hits-a-namesake", offers.OtherHistory.conclude, "self._ledger.is_inherited(each)", "False",
+          "rejoin: ")),
     *_of("a disabled account ends access",
          "connectors/directory/test_limits.py::test_an_item_disables_a_user_whose_new_name_is_taken",
          ("leaver-not-renamed", cluster.apply, "and each.departs", "and False", "still signs in")),

@@ -19,6 +19,7 @@ from copy import deepcopy
 from dataclasses import dataclass, field
 from random import Random
 from typing import Any
+from unittest import mock
 
 import pytest
 import tomli_w
@@ -43,10 +44,9 @@ from tests.support.rules.organization import ORIGIN, Organization, organization
 from tests.support.services.site import RecordingNode
 from tests.support.sign_in.directory import SERVICE_PASSWORD, Account, Directory, Group
 from tests.support.state.fixtures import reloaded
+from tests.support.state.former_side import compare_sides
 from tests.support.state.restored import MEMBER
 from tools.failover import repeating
-from tools.output import Output
-from tools.restore.differences import list_differences
 from watchword.access import AccessContext
 from watchword.errors import FailedPrecondition, InvalidArgument, NotFound
 from watchword.v1.administration_pb2 import TOKEN_TYPE_TOTP, USER_STATE_ENABLED, User
@@ -510,29 +510,31 @@ class AccessHistory:
 
     async def fail_over(self) -> None:
         (common, self._books), node = self._before_failover, self.org.node
-        self.old_side, self._before_failover = node.state, None
+        self.old_side, self._common, self._before_failover = node.state, common, None
         ids = (self._random.randbytes(16).hex() for _ in ("incarnation", "member"))
         successor = Successor(common.identity.incarnation_counter + 1, *ids, MEMBER, node.now_ms)
         node.state = reloaded(reincarnate(common, successor, Options(failover=True))[0])
         self.sessions.end("failover")
         node.now_ms += STEP_MS
 
-    async def rejoin(self, connector_runs: bool, yes: bool = True) -> list[str]:
-        """Returns the kinds of the changes that were repeated. Without `yes`, the operator may confirm gains."""
+    async def rejoin(self, connector_runs: bool) -> list[str]:
+        """Accept all offers. Returns the kinds of the changes that were repeated."""
         old, new = self.old_side, reloaded(self.org.node.state)
-        self.rejoined, self.old_side = old, None
-        found = list_differences(old, new, self.org.node.now_ms)
+        self.old_side = None
+        former = compare_sides(self._common, old, new, self.org.node.now_ms)
+        with mock.patch.object(repeating, "_read_events", return_value=[]):  # the trail is also the old side's here
+            calls = await repeating.plan_calls(self._operator, None, former, new, self.org.node.now_ms)
         async with self._with_connector(connector_runs):
-            done = (await repeating.offer_to_repeat(self._operator, found, (), Output(), yes=yes)).done
+            for call in calls.values():
+                await call(self._operator)
         self._promise([])
-        self._books.grant(() if yes else self._books.entitled)
         restorable = {
             each.token_id.encode() for key in old.keys(DELETED_USERS) for each in old.read(DELETED_USERS, key).devices
         }
         destroyed = restorable & {*new.keys(TOKENS)} - {*self.org.node.state.keys(TOKENS)}
         assert not destroyed, "a device was destroyed that could have been restored"
         assert not (broken := list(find_violations(reloaded(self.org.node.state)))), broken
-        repeated = [each.kind for each, is_done in zip(found, done, strict=True) if is_done]
+        repeated = [finding.revocation.kind for finding in calls]
         self.seen.update(f"repeated {each}" for each in repeated)
         return repeated
 

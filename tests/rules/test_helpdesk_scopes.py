@@ -2,7 +2,6 @@
 
 import json
 
-from cluster.state.site.records import MACHINES
 from connectors.directory.configuration import load_configuration
 from connectors.directory.rule_groups import follow_groups
 from tests.rules.entries import BASE, ENTRIES
@@ -11,8 +10,8 @@ from tests.support.radius.in_process import written
 from tests.support.rules.organization import problems
 from tests.support.services.site import CSR, reason
 from tests.support.state.fixtures import reloaded
-from tests.support.state.site import Site
-from tools.restore.revocations import find_revocations
+from tests.support.state.former_side import list_kinds
+from tools.restore.differences import list_undone
 from watchword.v1.administration_pb2 import ROLE_HELPDESK
 from watchword.v1.people_pb2 import HeldLease
 from watchword.v1.settings_pb2 import Settings
@@ -63,7 +62,7 @@ async def test_commands_set_and_show_a_scope(org, capsys):
     assert json.loads(capsys.readouterr().out)["scope"] == ["local:A"]
 
 
-async def test_a_failover_lists_and_repeats_withdrawn_services_scopes_and_protection(org, monkeypatch):
+async def test_a_rejoin_offers_a_limited_scope_and_only_lists_what_may_stop_a_service(org):
     async def grant(services, scope, protected):
         await org.operator.set_machine("dmz", services)
         await org.operator.set_user_role("bob", ROLE_HELPDESK, scope=scope)
@@ -72,34 +71,11 @@ async def test_a_failover_lists_and_repeats_withdrawn_services_scopes_and_protec
 
     await org.add("bob")
     await org.machine("dmz")
-    old = await grant(["portal", "ldap"], ["local:A"], "local:Board")
     new = await grant(["portal", "console"], [], "local:Legal")
-    monkeypatch.setattr("tools.restore.revocations.last_shared_ms", lambda *_: org.node.now_ms + 1000)
-    found = find_revocations(old, new, org.node.now_ms)
-    assert {each.kind for each in found} == {"services_withdrawn", "scope_limited", "groups_protected"}, "not listed"
-    for each in found:
-        await each.repeat(org.operator)
-    assert find_revocations(old, org.node.state, org.node.now_ms) == []
-    assert org.node.state.read(MACHINES, b"dmz").services == ("portal",)
-    assert org.node.state.settings.protected_groups == "local:Legal; local:board"
-
-
-async def test_a_failover_stops_no_service_that_a_machine_has_taken_over_since(org, monkeypatch):
-    async def after(change):
-        org.node.now_ms += 1000
-        await change
-        return reloaded(org.node.state)
-
-    def listed(old, new):
-        return [(each.kind, bool(each.repeat)) for each in find_revocations(old, new, org.node.now_ms)]
-
-    assert Site(org.node.state).activate().value
-    common = await after(org.machine("dmz", "portal"))
-    monkeypatch.setattr("tools.restore.revocations.last_shared_ms", lambda *_: common.position.stamp_ms)
-    new = await after(org.operator.set_machine("dmz", ["portal", "radius"]))
-    assert listed(common, new) == []
-    assert listed(await after(org.operator.set_machine("dmz", [])), new) == [("services_withdrawn", False)]
-    assert listed(await after(org.machine("dmz", "portal")), common) == [("machine_removed", True)]
+    old = await grant(["portal", "ldap"], ["local:A"], "local:Board")
+    found = dict(list_kinds(new, old, new.copy(), org.node.now_ms))
+    assert found == {"services_withdrawn": False, "scope_limited": True}, "not listed"
+    assert "protected_groups" in {each.subject for each in list_undone(old, new, None, new.position.stamp_ms)}
 
 
 async def test_an_agent_reports_no_program_of_another_service(org):

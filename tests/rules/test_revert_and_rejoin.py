@@ -1,13 +1,15 @@
-"""`site revert` and `rejoin` bring back the rules, the permitted groups and what their names stood for, together."""
+"""`site revert` brings back the rules, the permitted groups and their bindings. Nobody gains by `rejoin`."""
 
 import pytest
 
+from cluster.state.core.records import Role
 from cluster.state.rules import permitted
 from cluster.state.rules.records import BOUND_GROUPS
+from cluster.state.staff.records import STAFF
+from cluster.state.users.blocks import is_blocked
 from connectors.lease import run_under_lease
-from tests.rules.access_history import ACCESS, CODE, EXEMPTION, OUTSIDER, impatient, it, seed
+from tests.rules.access_history import ACCESS, CODE, OUTSIDER, impatient, it, seed
 from tests.support.rules.organization import problems
-from tools.restore.differences import list_differences
 from tools.site import changes
 from watchword.errors import FailedPrecondition
 from watchword.v1.administration_pb2 import ROLE_AUDITOR, ROLE_HELPDESK, ROLE_OPERATOR
@@ -49,16 +51,6 @@ async def test_a_local_namesake_does_not_stop_a_revert(it, connector_runs):
     await it.do(it.join_namesake, outsider)
     await it.do(it.synchronize)
     await it.do(it.revert, 2, connector_runs)
-    assert ("vpn", OUTSIDER) in it.decided[outsider]
-
-
-async def test_a_rejoin_repeats_a_conversion_as_a_whole(it):
-    _, outsider = await in_groups(it)
-    await it.do(it.convert, "vpn", "VPN")
-    await it.do(it.lose_link)
-    await it.do(it.convert, "vpn", "VPN")
-    await it.do(it.fail_over)
-    assert await it.do(it.rejoin, True) == ["rules_changed"]
     assert ("vpn", OUTSIDER) in it.decided[outsider]
 
 
@@ -137,56 +129,30 @@ async def after_a_failover(it, *changes):
     await it.do(it.fail_over)
 
 
-async def test_a_rejoin_repeats_the_group_that_the_old_side_meant(it):
-    member, outsider = await in_groups(it)
-    await after_a_failover(it, (it.apply_site, "wiki", ("directory:Wiki",), None), (it.replace_group, "Wiki"))
-    assert await it.do(it.rejoin, True) == ["groups_changed"]
-    assert (("wiki", ACCESS) in it.decided[member], ("wiki", OUTSIDER) in it.decided[outsider]) == (True, True)
-    left = list_differences(it.rejoined, it.org.node.state, it.org.node.now_ms)
-    assert {each.kind for each in left} <= {"record_differs"}, "the next machine would list it again"
-
-
-@pytest.mark.parametrize("change", ["rules", "groups", "binding"])
-async def test_a_rejoin_repeats_nothing_over_a_change_of_the_new_side(it, change):
-    await it.do(it.apply_site, "wiki", ("directory:Wiki",), None)
-    await it.do(it.replace_group, "Wiki")
-    await after_a_failover(it, (it.apply_site, "vpn", ("VPN",), DENY))
-    own = {
-        "rules": (it.apply_rules, SKIP),
-        "groups": (it.permit_in_console, "wiki", ()),
-        "binding": (it.rebind, "Wiki"),
-    }
-    await it.do(*own[change])
-    assert await it.do(it.rejoin, True) == [], "the new side's change was overwritten"
-
-
-async def test_only_an_operator_at_a_terminal_repeats_a_gain(it, monkeypatch):
-    name, questions = it.directory.accounts[0].name, []
-    await after_a_failover(it, (it.apply_rules, SKIP))
-    monkeypatch.setattr("tools.failover.repeating.is_interactive", lambda: True)
-    monkeypatch.setattr("tools.failover.repeating.ask_to_confirm", lambda text, yes: not questions.append(text))
-    assert (await it.do(it.rejoin, True), questions) == ([], [])
-    it.old_side = it.rejoined
-    assert (await it.do(it.rejoin, True, False), questions) == (["rules_changed"], ["Repeat it anyway?"])
-    assert ("vpn", EXEMPTION) in it.decided[name]
+@pytest.mark.parametrize("rules", [SKIP, DENY])
+async def test_a_rejoin_repeats_no_rules_and_no_permitted_groups(it, rules):
+    await after_a_failover(it, (it.apply_site, "vpn", ("VPN",), rules))
+    assert await it.do(it.rejoin, True) == [], "they were repeated without a review"
 
 
 @pytest.mark.parametrize(
-    ("before", "after", "is_repeated"),
+    ("before", "after", "left"),
     [
-        ((ROLE_OPERATOR, []), (ROLE_AUDITOR, []), True),
-        ((ROLE_HELPDESK, []), (ROLE_OPERATOR, []), False),
-        ((ROLE_HELPDESK, ["local:A", "local:B"]), (ROLE_HELPDESK, ["local:A"]), True),
-        ((ROLE_HELPDESK, ["local:A"]), (ROLE_HELPDESK, ["local:B"]), False),
+        ((ROLE_OPERATOR, []), (ROLE_AUDITOR, []), (Role.AUDITOR, ())),
+        ((ROLE_HELPDESK, []), (ROLE_OPERATOR, []), (Role.HELPDESK, ())),
+        ((ROLE_HELPDESK, ["local:A", "local:B"]), (ROLE_HELPDESK, ["local:A"]), (Role.HELPDESK, ("local:A",))),
+        ((ROLE_HELPDESK, ["local:A"]), (ROLE_HELPDESK, ["local:B"]), None),
     ],
 )
-async def test_yes_repeats_no_wider_role_or_scope(it, before, after, is_repeated):
+async def test_yes_repeats_no_wider_role_or_scope(it, before, after, left):
     async def give(role, scope):
         await it.org.operator.set_user_role(it.directory.accounts[0].name, role, scope=scope)
 
     await it.do(give, *before)
     await after_a_failover(it, (give, *after))
-    assert bool(await it.do(it.rejoin, True)) == is_repeated, "staff have gained by --yes"
+    await it.do(it.rejoin, True)
+    staff = it.org.node.state.read(STAFF, it.directory.accounts[0].name.encode())
+    assert (staff and (staff.role, staff.scope)) == left, "staff have gained by --yes"
 
 
 async def renamed(it, account):
@@ -218,18 +184,8 @@ async def test_a_rejoin_repeats_changes_under_the_new_name(it):
         it, (it.apply_rules, only_for(account.name)), (it.org.operator.block_user, account.name, "theft")
     )
     await renamed(it, account)
-    assert await it.do(it.rejoin, True) == ["user_blocked", "rules_changed"]
-    assert account.name.encode() in (await it.org.operator.get_rules()).file
-
-
-async def test_a_rejoin_gives_no_rule_of_a_deleted_user_to_a_namesake(it):
-    await it.org.add("temp")
-    await it.do(it.apply_rules, [SKIP[0] | {"users": ["temp"]}])
-    await after_a_failover(it)
-    await it.do(it.delete_user, "temp")
-    await it.do(it.rejoin, True)
-    await it.org.add("temp")
-    assert (await it.org.assess("temp", "vpn")).kind == "SECOND_FACTOR"
+    assert await it.do(it.rejoin, True) == ["user_blocked"]
+    assert is_blocked(it.org.node.state, account.name.encode(), it.org.node.now_ms)
 
 
 async def test_a_rejoin_disables_the_right_one_of_two_users_who_have_swapped_names(it):

@@ -16,9 +16,9 @@ from cluster.state.users.reads import get_details
 from cluster.state.users.records import PHONE_DELAY_MS, Method
 from tests.support.state.accounts import CLIENTS, Accounts, person
 from tests.support.state.fixtures import FRONTEND, reloaded
+from tests.support.state.former_side import list_kinds
 from tests.support.state.restored import restore
 from tests.support.state.site import NODE
-from tools.restore.revocations import find_revocations
 
 OLD, NEW, OTHER, SPARE = (f"+49171392001{digit}" for digit in range(4))
 REACHED = "a removed number gets codes"
@@ -240,9 +240,8 @@ def test_restoring_a_deleted_user_neither_ends_nor_renews_the_delay(site, is_con
 def test_a_restore_that_undoes_a_confirmation_lists_the_former_number(site):
     site.from_directory("anna", phone=NEW)
     restored = restore(reloaded(site.state), site.now_ms).driver.state
-    parted_ms = site.now_ms
-    assert find_revocations(site.state, restored, site.now_ms, parted_ms) == []
+    fork = reloaded(site.state)
+    assert list_kinds(fork, site.state, restored, site.now_ms) == []
     site.ok(ConfirmPhones("anna", (NEW,)))
     assert get_details(restored, "anna").phones_at(site.now_ms) == (OLD,)
-    (listed,) = find_revocations(site.state, restored, site.now_ms, parted_ms)
-    assert (listed.kind, listed.subject) == ("phone_changed", "anna")
+    assert list_kinds(fork, site.state, restored, site.now_ms) == [("phone_changed", True)]

@@ -6,8 +6,6 @@ import pyotp
 import pytest
 from msgspec.structs import replace
 
-from cluster.node.restore.revocations.comparison import Comparison
-from cluster.node.restore.revocations.ledger import RevocationLedger
 from cluster.node.restore.revocations.repeating import repeat_revocations
 from cluster.state.core.commands import Barrier
 from cluster.state.core.records import Role
@@ -46,6 +44,7 @@ from cluster.state.users.records import ENDED_VALUES, FORMER_TIES, NOBODY, USER_
 from factors.pin import COST
 from tests.support.state.accounts import CLIENTS
 from tests.support.state.fixtures import SECRET, hotp, reloaded
+from tests.support.state.former_side import compare_sides
 from tests.support.state.importing import Company
 from tests.support.state.phones import BACKUP, PHONE
 from tests.support.state.restored import successor
@@ -334,7 +333,7 @@ def test_what_a_restore_revokes_again_stays_ended(site):
     backup = reloaded(site.state)
     site.ok(UnassignToken("S1"))
     site.ok(SetMembership("ben", "VPN", member=False))
-    revocations = RevocationLedger(Comparison(backup, site.now_ms), backup).conclude(site.state, backup, 0)
+    revocations = [each.revocation for each in compare_sides(backup, site.state, backup, site.now_ms).findings]
     site.state = reincarnate(backup, successor(site.now_ms), Options())[0]
     assert repeat_revocations(site.state, revocations) == []
     assert import_hardware(site, "ben").field == "ended_by_staff", REASSIGNED

@@ -7,7 +7,7 @@ from cluster.state.users.commands import DeleteUser, PutUser, SetMembership
 from cluster.state.users.reads import get_details
 from tests.state.company import SCOPED, Company
 from tests.support.state.fixtures import reloaded
-from tools.restore.revocations import find_revocations
+from tests.support.state.former_side import list_kinds
 
 
 def groups(company, user_id):
@@ -49,14 +49,13 @@ def test_a_local_membership_gives_nothing_that_is_tied_to_a_directorys_group():
     assert company.unlocks("outside") == "protected_user"
 
 
-def test_a_failover_lists_a_removal_that_it_has_lost(monkeypatch):
+def test_a_failover_lists_a_removal_that_it_has_lost():
     company = Company()
     company.ok(SetMembership("inside", "VPN", True))
     new = reloaded(company.state)
     company.ok(SetMembership("inside", "VPN", False))
-    monkeypatch.setattr("tools.restore.revocations.last_shared_ms", lambda *_: new.position.stamp_ms)
-    assert [each.kind for each in find_revocations(company.state, new, new.position.stamp_ms)] == ["group_left"]
-    assert [each.kind for each in find_revocations(new, company.state, new.position.stamp_ms)] == ["group_joined"]
+    assert list_kinds(new, company.state, new, company.now_ms) == [("group_left", False)]
+    assert list_kinds(company.state, new, company.state, company.now_ms) == [("group_joined", False)]
 
 
 def test_wrong_names_and_too_many_groups_are_refused():

@@ -8,11 +8,11 @@ from dataclasses import replace
 
 from cluster.node.errors import NodeError
 from cluster.node.histories.choosing import HistorySelector
+from cluster.node.histories.line import point_of
 from cluster.node.restore.state_copy import RecoveredState
 from cluster.state.members.foreign_entries import foreign_entry
 from datastore.errors import DatastoreError
 from tools.output import Output
-from tools.restore.later_histories import point_of
 from tools.restore.offsite_fetcher import RecoveryTarget
 from tools.restore.preparation import open_source, read_state
 from tools.restore.request import RestoreRequest

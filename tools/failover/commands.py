@@ -113,17 +113,14 @@ async def rejoin(
 ) -> ExitCode:
     """Let this machine join the cluster that a failover or a restore has made.
 
-    The node's old files are kept. It then lists the revocations that only the old side has seen: disabled and blocked
-    users, removed devices and roles, revoked certificates and API keys, and changed secrets, rules and permitted
-    groups. It offers to repeat them in the new cluster. A change by which somebody gains is repeated only if you
-    confirm it at a terminal, never by --yes. Every other record that differs, such as a PIN or a setting, is listed for
-    you to change by hand. With --dir, an operator's profile takes the place of HOST and CODE.
+    The node's old files are kept. It then lists the changes that only this node has seen, and offers to repeat its
+    revocations: disabled and blocked users, lost phones, removed devices and roles, revoked certificates and API keys,
+    and changed secrets. A deleted user or device is only disabled. Nothing is offered that the recovery has already
+    read, or that the new cluster has changed since. Other changes, such as rules, a PIN or a setting, are listed for
+    you to make by hand. With --dir, an operator's profile takes the place of HOST and CODE.
 
-    A recovery may have undone revocations on purpose. So --yes repeats none if it has undone a caller's, as with
-    --undo-revocations-by, or if there are more than 10 after a restore.
-
-    With --json: {"name", "config", "kept", "compared_until", "changes", "revocations": [{"kind", "subject", "text",
-    "repeated", "gains", "file"}]}; changes are as in `rules apply`
+    With --json: {"name", "config", "kept", "compared_until", "revocations": [{"kind", "subject", "text", "offered",
+    "repeated", "file"}]}
     """
     from tools.failover import rejoining
     from tools.prompt import secret_argument

@@ -18,7 +18,7 @@ def describe_later_data(prepared: PreparedRestore) -> Iterator[str]:
         yield f"This node was behind. It continues with the later changes in {', '.join(own.continued_from)}."
     foreign = foreign_entry(own.state)
     has_read_folder_side = False
-    for end in prepared.later.ends:
+    for end in (end for end in prepared.later.ends if end.is_of_site):
         if foreign is not None and end.incarnation == own.identity.incarnation_counter:
             has_read_folder_side = True
             yield (

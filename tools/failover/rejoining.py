@@ -2,7 +2,7 @@
 
 import os
 import tempfile
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import replace
 from pathlib import Path
@@ -18,10 +18,15 @@ from cluster.node.backup.file_check import check_backup
 from cluster.node.clock import system_wall_ms
 from cluster.node.errors import NodeError
 from cluster.node.histories import fence_files
+from cluster.node.restore.revocations.model import Kind
+from cluster.node.restore.revocations.offers import Finding
 from cluster.node.restore.state_copy import RecoveredState
+from cluster.services.rules.current_file import with_names
+from cluster.services.site.stored_file import site_file
 from cluster.state.apply import State
-from cluster.state.members.origins import origins_of
-from cluster.state.members.records import Origin
+from cluster.state.core.parts import content_of
+from cluster.state.rules import revisions as rule_revisions
+from cluster.state.users.named_users import current_names
 from datastore.backups.files import BackupFiles
 from datastore.errors import DatastoreError
 from datastore.keys import key_text, parse_kek
@@ -30,19 +35,21 @@ from datastore.recipients import OpeningKeys, new_recovery_key, recipient_text
 from tools.backup import creation
 from tools.backup.incoming_backup import resolve_backup_target
 from tools.failover import repeating
+from tools.failover.former_history import FormerHistory, read_former_history
 from tools.failover.local_node import LocalNode
 from tools.install import starting
 from tools.nodes import joining
 from tools.nodes.join_codes import redeem
 from tools.output import ExitCode, Output, command_line
-from tools.restore.differences import list_differences
-from tools.restore.revocations import Revocation
+from tools.restore.differences import SITE_CHANGED
+from tools.restore.offer_question import ask_about_offers
+from tools.restore.revocation_counts import Row, describe_row, rows_of
 from tools.session import Session
-from tools.site.reviews import changes_document
 from tools.times import moment
 from watchword import join_token
-from watchword.errors import FailedPrecondition, InvalidArgument, WatchwordError
+from watchword.errors import FailedPrecondition, InvalidArgument, WatchwordError, one_line
 from watchword.internal_client import InternalClient
+from watchword.profile import Profile, load_profile
 
 INVITATION_S: Final = 600
 
@@ -87,11 +94,14 @@ async def rejoin(place: LocalNode, session: Session, code: tuple[str, str] | Non
     for line in lines:
         session.output.note(line)
     document = {"name": name, "config": str(place.node.path), "kept": str(kept)}
-    async with _connect(place, session) as client:
+    profile = _load_profile(place, session)
+    async with _connect(profile) as client:
         new = await _fetch_state(client)
         place.finish_rejoining(new)
         old = old or _read_old_side(place, kept, session.output)
-        compared, lines = await _offer_revocations(place, client, session.output, old, new, kept, repeat=repeat)
+        compared, lines = await _offer_revocations(
+            place, client, profile, session.output, old, new, kept, repeat=repeat
+        )
     session.output.answer(document | compared, *lines)
     return ExitCode.OK
 
@@ -104,9 +114,12 @@ async def compare_only(place: LocalNode, session: Session, *, repeat: bool) -> E
         raise FailedPrecondition("this machine has not rejoined, so it can't ask the new cluster", advice=advice)
     old = _read_old_side(place, kept, session.output)
     kept = kept or place.node.directory
-    async with _connect(place, session) as client:
+    profile = _load_profile(place, session)
+    async with _connect(profile) as client:
         new = await _fetch_state(client)
-        compared, lines = await _offer_revocations(place, client, session.output, old, new, kept, repeat=repeat)
+        compared, lines = await _offer_revocations(
+            place, client, profile, session.output, old, new, kept, repeat=repeat
+        )
     session.output.answer(compared, *lines)
     return ExitCode.OK
 
@@ -120,8 +133,10 @@ def _read_old_side(place: LocalNode, kept: Path | None, output: Output) -> Recov
         raise
 
 
-def _describe_limits(old: RecoveredState) -> list[str]:
+def _describe_limits(old: RecoveredState, former: FormerHistory) -> list[str]:
     skipped = [f"Skipped: {problem}" for problem in old.passed_over]
+    if not former.is_complete:
+        skipped.append("This node no longer has its first entries after the sides parted, so those are only listed.")
     return [
         *skipped,
         f"This node's old data ends at {moment(old.state.position.stamp_ms)}.",
@@ -129,21 +144,23 @@ def _describe_limits(old: RecoveredState) -> list[str]:
     ]
 
 
-@asynccontextmanager
-async def _connect(place: LocalNode, session: Session) -> AsyncIterator[InternalClient]:
-    """Yield a client that knows the newest incarnation. On an installed machine, it has root's profile."""
-    async with starting.client_of(place.host) if place.host else _connect_to_new_cluster(place, session) as client:
-        await client.get_statuses(timeout_s=3)
-        yield client
-
-
-def _connect_to_new_cluster(place: LocalNode, session: Session) -> InternalClient:
-    """Return a client of the new cluster. It refuses an old, unfenced node once a new one has answered."""
+def _load_profile(place: LocalNode, session: Session) -> Profile:
+    """Return a profile for the new cluster. On an installed machine, that is root's."""
+    if place.host is not None:
+        return load_profile(place.host.profile)
     profile = session.profile()
     fence = fence_files.read_fence(place.node.directory)
     if fence is not None and fence.notice.client_address not in profile.endpoints:
         profile = replace(profile, endpoints=(fence.notice.client_address, *profile.endpoints))
-    return InternalClient(profile, timeout_s=starting.CALL_S)
+    return profile
+
+
+@asynccontextmanager
+async def _connect(profile: Profile) -> AsyncIterator[InternalClient]:
+    """Yield a client that knows the newest incarnation, and so refuses an old node that is not fenced."""
+    async with InternalClient(profile, timeout_s=starting.CALL_S) as client:
+        await client.get_statuses(timeout_s=3)
+        yield client
 
 
 async def _get_join_token(place: LocalNode, session: Session, code: tuple[str, str] | None) -> join_token.JoinToken:
@@ -154,8 +171,7 @@ async def _get_join_token(place: LocalNode, session: Session, code: tuple[str, s
             raise InvalidArgument("this join code is for machines without a node", advice="print another one")
         token = join_token.decode(admission.token)
     else:
-        async with _connect_to_new_cluster(place, session) as client:
-            await client.get_statuses(timeout_s=3)  # so that the client knows the newest incarnation
+        async with _connect(_load_profile(place, session)) as client:
             token = join_token.decode((await client.invite(INVITATION_S)).token)
     if token.ca.strip() != node.ca_file.read_bytes().strip():
         raise FailedPrecondition("this is another cluster, and nothing was changed", advice="use `watchword leave`")
@@ -192,6 +208,7 @@ async def _fetch_state(client: InternalClient) -> State:
 async def _offer_revocations(
     place: LocalNode,
     client: InternalClient,
+    profile: Profile,
     output: Output,
     recovered: RecoveredState,
     new: State,
@@ -199,63 +216,76 @@ async def _offer_revocations(
     *,
     repeat: bool,
 ) -> tuple[dict[str, Any], list[str]]:
-    """List what only the old side has, and repeat it if that is wanted. Returns the result as JSON and as lines."""
+    """List what only the old side has, and repeat what is wanted of it. Returns the result as JSON and as lines."""
     old = recovered.state
     if new.identity.incarnation_id == old.identity.incarnation_id:
         raise FailedPrecondition("this node belongs to the cluster that answers", advice="see `watchword status`")
-    revocations = list_differences(old, new, system_wall_ms())
+    former = read_former_history(kept, OpeningKeys(tuple(place.load_keys())), old, new, system_wall_ms())
+    calls = await repeating.plan_calls(client, profile, former, new, system_wall_ms())
     with hand_over_on_exit(kept):
-        files = [_save_old_file(revocation, kept) for revocation in revocations]
+        rows = [_describe_finding(finding, old, kept, is_offered=finding in calls) for finding in former.findings]
+        others = [_make_row(change.kind, change.subject, change.text, old, kept) for change in former.changes]
     if not output.as_json:
-        output.answer({}, *_list_differences(revocations, files), *_describe_limits(recovered))
-    recoveries = _list_recoveries_since(old, new)
-    outcome = await repeating.offer_to_repeat(client, revocations, recoveries, output, yes=repeat)
-    rows = [
-        {
-            "kind": revocation.kind,
-            "subject": revocation.subject,
-            "text": revocation.text,
-            "repeated": is_done,
-            "file": file or None,
-            "gains": is_gain,
-        }
-        for revocation, is_done, is_gain, file in zip(revocations, outcome.done, outcome.gains, files, strict=True)
-    ]
-    changes = changes_document(outcome.review)
-    document = {"revocations": rows, "changes": changes, "compared_until": old.position.stamp_ms}
-    return document, list(_summarize_repetition(place, rows))
+        output.answer({}, *_list_differences([*rows, *others]), *_describe_limits(recovered, former))
+    accepted = set(calls if repeat else ask_about_offers([*calls], output))
+    for finding, row in zip(former.findings, rows, strict=True):
+        if finding in accepted:
+            row["repeated"] = await _try_call(calls[finding], client, row["text"], output)
+    document = {"revocations": [*rows, *others], "compared_until": old.position.stamp_ms}
+    return document, list(_summarize_repetition(place, [*rows, *others]))
 
 
-def _list_recoveries_since(old: State, new: State) -> list[Origin]:
-    """The restores and failovers that have led to `new` since the sides parted."""
-    shared = {origin.at_ms for origin in origins_of(old).values()}
-    return [origin for origin in origins_of(new).values() if origin.at_ms not in shared]
+def _describe_finding(finding: Finding, old: State, kept: Path, *, is_offered: bool) -> Row:
+    (described,) = rows_of([finding.revocation])
+    text = describe_row(described)
+    if is_offered and finding.offer is not None and finding.offer.kind is not finding.revocation.kind:
+        text += " (to be disabled)"
+    return _make_row(described["kind"], described["subject"], text, old, kept) | {"offered": is_offered}
 
 
-def _list_differences(revocations: list[Revocation], files: list[str]) -> Iterator[str]:
-    yield "The old side differs from the new cluster:" if revocations else "The old side has no other revocations."
-    for revocation, file in zip(revocations, files, strict=True):
-        yield f"  {revocation.text}; see {file}" if file else f"  {revocation.text}"
+def _make_row(kind: str, subject: str, text: str, old: State, kept: Path) -> Row:
+    """Describe a change for --json. If it is one of a whole file, that is written for the operator to apply."""
+    path = None
+    if kind == Kind.RULES_CHANGED:
+        latest = rule_revisions.latest(old)
+        path = kept / "rules.toml"
+        replace_file(path, with_names(content_of(old, latest.file), current_names(old, latest.revision)))
+    elif kind in {Kind.GROUPS_CHANGED, SITE_CHANGED}:
+        path = kept / "site.toml"
+        replace_file(path, site_file(old))
+    file = str(path) if path else None
+    return {"kind": kind, "subject": subject, "text": text, "offered": False, "repeated": False, "file": file}
 
 
-def _summarize_repetition(place: LocalNode, rows: list[dict[str, Any]]) -> Iterator[str]:
+async def _try_call(call: repeating.Call, client: InternalClient, text: str, output: Output) -> bool:
+    try:
+        await call(client)
+    except WatchwordError as error:
+        output.note(f"warning: this could not be repeated ({text}): {error}")
+        return False
+    return True
+
+
+def _list_differences(rows: Sequence[Row]) -> Iterator[str]:
+    if not rows:
+        yield "The old side has no changes that the recovery has missed."
+    headings = {
+        True: "Only the old side has these revocations, which can be repeated:",
+        False: "Only the old side has these changes. Make those by hand that you still want:",
+    }
+    for is_offered, heading in headings.items():
+        if listed := [row for row in rows if row["offered"] is is_offered]:
+            yield heading
+        for row in listed:
+            yield one_line(f"  {row['text']}; see {row['file']}" if row["file"] else f"  {row['text']}")
+
+
+def _summarize_repetition(place: LocalNode, rows: Sequence[Row]) -> Iterator[str]:
     repeated = sum(row["repeated"] for row in rows)
     if repeated:
         yield f"Repeated {repeated}."
-    for row in rows:
-        if row["gains"] and not row["repeated"]:
-            yield f"Not repeated, because somebody gains by it: {row['text']}"
     if left := len(rows) - repeated:
         again = "watchword rejoin --compare"
         if place.host is None:
             again += f" --dir {place.node.directory}"
-        yield f"{left} not repeated: review these, and change them by hand. To see the list again, run: {again}"
-
-
-def _save_old_file(revocation: Revocation, kept: Path) -> str:
-    """Write the old side's file that belongs to a change, if it has one. Returns its path, or ""."""
-    if revocation.file is None:
-        return ""
-    name, contents = revocation.file
-    replace_file(kept / name, contents)
-    return str(kept / name)
+        yield f"{left} not repeated. To see the list again, run: {again}"

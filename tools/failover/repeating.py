@@ -1,160 +1,151 @@
-"""Repeats the old side's changes in the new cluster. One by which somebody gains needs a yes of its own."""
+"""Repeats a former node's offers in the running cluster, with the calls that an operator would make."""
 
-from collections import defaultdict
-from collections.abc import Sequence
+import asyncio
+from collections.abc import Awaitable, Callable, Iterable, Mapping
+from contextlib import suppress
 from dataclasses import replace
-from typing import NamedTuple
+from functools import partial
+from typing import Final
 
-from cluster.node.restore.revocations.choice import UNREVIEWED_MAX
-from cluster.state.members.records import Origin
-from frontends.site import services
-from tools.output import Output
-from tools.prompt import ask_to_confirm, is_interactive
-from tools.restore.access import AccessRepetition
-from tools.restore.revocations import Revocation
-from tools.site import changes, reviews
-from watchword.errors import NotFound, WatchwordError
+from cluster.node.restore.revocations.model import Kind, Revocation
+from cluster.node.restore.revocations.offers import Finding
+from cluster.node.restore.revocations.repeating import try_revocations
+from cluster.state.api_keys.records import API_KEYS
+from cluster.state.apply import State
+from cluster.state.clients.records import ROLES
+from cluster.state.core.context import Reads
+from cluster.state.core.parts import content_of
+from cluster.state.members import reads as member_reads
+from cluster.state.site.records import SECRETS
+from cluster.state.staff.records import STAFF
+from cluster.state.tokens.records import TOKENS
+from cluster.state.users.records import BLOCKS, NOBODY, USER_DETAILS, USERS
+from tools.cluster.history import Found, merge_answers, read_from_node, read_in_parts
+from tools.failover.former_history import FormerHistory
+from watchword.client import Client
+from watchword.errors import WatchwordError
 from watchword.internal_client import InternalClient
-from watchword.rule_calls import ProposedChange, ProposedSite
-from watchword.v1.rules_pb2 import ReplaceRulesResponse
+from watchword.profile import Profile
+from watchword.v1.administration_pb2 import Role
+from watchword.v1.events_pb2 import AuditEvent, ReadEventsRequest
+
+type Call = Callable[[InternalClient], Awaitable[object]]
+
+ASK_S: Final = 1.0
+BLOCK_S_MIN: Final = 60
+# The events by which a caller decides the same fact as an offer of each kind. The site's state can't show such a change
+# if it has ended where it began, as when an offer of another former node was accepted, and taken back.
+_DECIDED_BY: Final[Mapping[str, tuple[Kind, ...]]] = {
+    "user_enabled": (Kind.USER_DISABLED,),
+    "user_restored": (Kind.USER_DISABLED,),
+    "user_unblocked": (Kind.USER_BLOCKED,),
+    "phone_released": (Kind.PHONE_LOST,),
+    "role_set": (Kind.ROLE_REMOVED, Kind.SCOPE_LIMITED),
+    "token_enabled": (Kind.TOKEN_DISABLED,),
+    "token_restored": (Kind.TOKEN_DISABLED,),
+    "token_assigned": (Kind.TOKEN_UNASSIGNED,),
+}
+_RENAMED: Final = "user_renamed"  # it comes in pairs: with the former name, and with the new one
 
 
-class RepeatOutcome(NamedTuple):
-    """Which changes were repeated, and by which somebody gains. Both lists have a value for each change.
+async def plan_calls(
+    client: InternalClient, profile: Profile, former: FormerHistory, site: State, now_ms: int
+) -> dict[Finding, Call]:
+    """The call for each offer that overrides no later change of the site."""
+    calls = {}
+    for finding in former.findings:
+        if finding.offer is not None and (call := _plan_call(finding.offer, site, former.fork_ms, now_ms)):
+            calls[finding] = call
+    if not calls:
+        return {}
+    # A node that has rejoined also answers with the events of the old side.
+    events = await _read_events(client, profile, site, former.fork_ms)
+    decided = _list_decided(event for event in events if (event.index, event.at_ms) not in former.entries)
+    return {
+        finding: call
+        for finding, call in calls.items()
+        if finding.offer is not None and (finding.offer.kind, finding.offer.subject) not in decided
+    }
 
-    `review` is that of the rules and the permitted groups.
-    """
 
-    done: list[bool]
-    gains: list[bool]
-    review: ReplaceRulesResponse
+async def _read_events(client: InternalClient, profile: Profile, site: State, fork_ms: int) -> list[AuditEvent]:
+    """The site's events since the fork. A node lacks those from before it joined, so the others are asked too."""
+
+    async def ask(address: str, request: ReadEventsRequest) -> Found:
+        with suppress(WatchwordError):
+            async with InternalClient(replace(profile, endpoints=(address,)), timeout_s=ASK_S) as other:
+                return await read_from_node(other, request)
+        return Found()
+
+    async def read(_client: Client, request: ReadEventsRequest) -> Found:
+        others = (ask(member.client_address, request) for member in member_reads.members(site).values())
+        return merge_answers([await read_from_node(client, request), *await asyncio.gather(*others)], request.limit)
+
+    request = ReadEventsRequest(kinds=[*_DECIDED_BY, _RENAMED], since_ms=fork_ms + 1, whole_history=True)
+    return [event async for found in read_in_parts(read, client, request) for event in found.events]
 
 
-async def offer_to_repeat(
-    client: InternalClient,
-    revocations: Sequence[Revocation],
-    recoveries: Sequence[Origin],
-    output: Output,
-    *,
-    yes: bool,
-) -> RepeatOutcome:
-    """Repeat the changes that the operator agrees to. Without `yes` or a terminal, nothing changes.
-
-    `recoveries` are the restores and failovers since the two sides parted.
-    """
-    offers = list(revocations)
-    review = ReplaceRulesResponse()
-    for position, revocation in enumerate(offers):
-        if isinstance(revocation.repeat, AccessRepetition):
-            try:
-                review = await reviews.review_change(client, _build_proposal(revocation.repeat))
-            except WatchwordError as error:
-                _warn_of_failure(revocation, error, output)
-                offers[position] = replace(revocation, repeat=None)
-                continue
-            if not output.as_json:
-                output.answer({}, "", "If the old side's rules and permitted groups are repeated:")
-            reviews.show(review, output)
-            offers[position] = replace(revocation, gains=reviews.gains(review))
-    may_ask = is_interactive() and not output.as_json and not yes
-    restrictions = [offer for offer in offers if offer.repeat is not None and not offer.gains]
-    agreed = _agree_on_restrictions(restrictions, recoveries, output, yes=yes, may_ask=may_ask)
-    agreed_texts = {restriction.text for restriction in agreed}
-    done = []
-    for revocation in offers:
-        if revocation.repeat is None:
-            is_wanted = False
-        elif revocation.gains:
-            is_wanted = may_ask and _ask_about_gain(revocation, output)
+def _list_decided(events: Iterable[AuditEvent]) -> set[tuple[Kind, str]]:
+    """The kinds and subjects that these events of the site have decided. Users have their present names."""
+    kinds_by_subject: dict[str, set[Kind]] = {}
+    former_name = None
+    for event in events:
+        if event.kind != _RENAMED:
+            kinds_by_subject.setdefault(event.token_id or event.user_id, set()).update(_DECIDED_BY[event.kind])
+        elif former_name is None:
+            former_name = event.user_id
         else:
-            is_wanted = revocation.text in agreed_texts
-        done.append(is_wanted and await _try_to_repeat(client, revocation, review, output))
-    return RepeatOutcome(done, [each.gains for each in offers], review)
+            kinds_by_subject[event.user_id] = kinds_by_subject.pop(former_name, set())
+            former_name = None
+    return {(kind, subject) for subject, kinds in kinds_by_subject.items() for kind in kinds}
 
 
-def _agree_on_restrictions(
-    restrictions: list[Revocation], recoveries: Sequence[Origin], output: Output, *, yes: bool, may_ask: bool
-) -> list[Revocation]:
-    """Choose which of the changes by which nobody gains are repeated."""
-    if not restrictions:
-        return []
-    if doubt := _explain_doubt(len(restrictions), recoveries):
-        if may_ask:
-            output.note(f"warning: {doubt}. Repeat only those that were no mistake.")
-            return _ask_separately(restrictions)
-        output.note(
-            f"warning: {doubt}, so --yes repeats none of them. To choose those that were no mistake, run"
-            " `watchword rejoin --compare` at a terminal, without --yes."
-        )
-        return []
-    question = f"Repeat {len(restrictions)} of them in the new cluster?"
-    if yes or (may_ask and ask_to_confirm(question, yes=False)):
-        return restrictions
-    return []
+def _plan_call(offer: Revocation, site: State, fork_ms: int, now_ms: int) -> Call | None:
+    """The call that makes an offer's change. None if there is none, or if the site has its own subject of this name."""
+    wanted = try_revocations(site, [offer])
+    return _plan_for_user(offer, site, wanted, now_ms) or _plan_for_credential(offer, site, wanted, fork_ms)
 
 
-def _explain_doubt(count: int, recoveries: Sequence[Origin]) -> str:
-    """Say why so many changes may include the mistake that a recovery has undone, or return an empty string.
-
-    The old side's state doesn't say who has made a change, so one undone caller puts all of them in doubt.
-    """
-    if any(recovery.has_undone_callers for recovery in recoveries):
-        return "the recovery has undone a caller's revocations on purpose, and these changes may include them"
-    if count > UNREVIEWED_MAX and any(not recovery.is_failover for recovery in recoveries):
-        return f"the restore may have undone these {count} changes on purpose"
-    return ""
-
-
-def _ask_separately(restrictions: list[Revocation]) -> list[Revocation]:
-    """Ask about each change, or about all of a kind together if there are many of it."""
-    by_kind = defaultdict[str, list[Revocation]](list)
-    for restriction in restrictions:
-        by_kind[restriction.kind].append(restriction)
-    agreed = []
-    for kind, of_kind in by_kind.items():
-        if len(of_kind) > UNREVIEWED_MAX:
-            if ask_to_confirm(f"Repeat {len(of_kind)} of the kind {kind}?", yes=False):
-                agreed += of_kind
-            continue
-        for restriction in of_kind:
-            if ask_to_confirm(f"Repeat that {restriction.text}?", yes=False):
-                agreed.append(restriction)
-    return agreed
+def _plan_for_user(offer: Revocation, site: State, wanted: Reads, now_ms: int) -> Call | None:
+    """`wanted` is the site as it would be after the offer."""
+    name = offer.subject
+    key = name.encode()
+    user = site.read(USERS, key)
+    match offer.kind:
+        case Kind.USER_DISABLED if user:
+            return partial(InternalClient.disable_user, user_id=name)
+        case Kind.USER_BLOCKED if user and (block := wanted.read(BLOCKS, key)):
+            seconds = max(BLOCK_S_MIN, -(-(block.until_ms - now_ms) // 1000))  # rounded up
+            return partial(InternalClient.block_user, user_id=name, reason=block.reason, seconds=seconds)
+        case Kind.PHONE_LOST if user:
+            details = site.read(USER_DETAILS, key) or NOBODY
+            barring = wanted.read(USER_DETAILS, key) or NOBODY
+            numbers = {number: number for number in details.phones_at(now_ms) if number not in details.phones}
+            numbers |= {"phone": details.phone, "backup_phone": details.backup_phone}
+            lost = {each for each, number in numbers.items() if number and barring.is_barred(number)}
+            keep = (*user.token_ids, *sorted(numbers.keys() - lost))
+            return partial(InternalClient.report_lost, user_id=name, keep=keep) if lost else None
+        case Kind.ROLE_REMOVED | Kind.SCOPE_LIMITED if user:
+            staff = wanted.read(STAFF, key)
+            role = Role.Value(f"ROLE_{staff.role.name if staff else 'UNSPECIFIED'}")
+            return partial(InternalClient.set_user_role, user_id=name, role=role, scope=staff.scope if staff else ())
+    return None
 
 
-def _ask_about_gain(gain: Revocation, output: Output) -> bool:
-    output.note(f"Somebody gains by this change: {gain.text}.")
-    return ask_to_confirm("Repeat it anyway?", yes=False)
-
-
-def _build_proposal(repetition: AccessRepetition) -> ProposedChange:
-    site = None
-    if repetition.site is not None:
-        needs = changes.needs_for(repetition.site.decode(), services.validate_site_file(repetition.site))
-        site = ProposedSite(repetition.site, needs, repetition.site_replaces)
-    is_alone = site is None and not repetition.bindings.ByteSize()  # a cluster that is not upgraded yet takes that
-    bindings = None if is_alone else repetition.bindings
-    return ProposedChange(repetition.rules, site, bindings=bindings, replaces=repetition.rules_replaces)
-
-
-async def _try_to_repeat(
-    client: InternalClient, revocation: Revocation, review: ReplaceRulesResponse, output: Output
-) -> bool:
-    try:
-        if isinstance(revocation.repeat, AccessRepetition):
-            await client.repeat_access(_build_proposal(revocation.repeat))
-            revision = revocation.repeat.site_replaces + 1
-            await reviews.approve_disconnects(client, review, revision, output, is_confirmed=True)
-            await changes.groups_read(client, output, with_rules=True)
-        elif revocation.repeat is not None:
-            await revocation.repeat(client)
-    except NotFound:
-        pass  # an earlier one has removed it
-    except WatchwordError as error:
-        _warn_of_failure(revocation, error, output)
-        return False
-    return True
-
-
-def _warn_of_failure(revocation: Revocation, error: WatchwordError, output: Output) -> None:
-    output.note(f"warning: {revocation.text}, and this could not be repeated: {error}")
+def _plan_for_credential(offer: Revocation, site: State, wanted: Reads, fork_ms: int) -> Call | None:
+    name = offer.subject
+    key = name.encode()
+    token = site.read(TOKENS, key)
+    match offer.kind:
+        case Kind.TOKEN_DISABLED if token:
+            return partial(InternalClient.disable_token, token_id=name)
+        case Kind.TOKEN_UNASSIGNED if token and token.serial:
+            return partial(InternalClient.unassign_token, serial=token.serial)
+        case Kind.CLIENT_REVOKED if client := site.read(ROLES, offer.target.detail.encode()):
+            return partial(InternalClient.revoke_client, name=name) if client.created_ms <= fork_ms else None
+        case Kind.API_KEY_REVOKED if api_key := site.read(API_KEYS, key):
+            return partial(InternalClient.revoke_api_key, name=name) if api_key.created_ms <= fork_ms else None
+        case Kind.SECRET_CHANGED if (secret := site.read(SECRETS, key)) and secret.set_ms <= fork_ms:
+            value = content_of(wanted, (wanted.read(SECRETS, key) or secret).parts)
+            return partial(InternalClient.set_secret, name=name, value=value, replaces=secret.version)
+    return None

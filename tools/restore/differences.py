@@ -11,7 +11,10 @@ from typing import Any, Final, NamedTuple
 from msgspec import Struct
 from msgspec.structs import asdict
 
-from cluster.node.restore.revocations import model
+from cluster.node.restore.revocations.model import Kind, Revocation, Target
+from cluster.node.restore.revocations.repeating import try_revocations
+from cluster.services.site.file_facts import tables_in
+from cluster.services.site.stored_file import site_file
 from cluster.state.app.records import APP_DEVICES
 from cluster.state.apply import State
 from cluster.state.clients.records import ROLES
@@ -21,11 +24,11 @@ from cluster.state.core.store import TABLES, Table
 from cluster.state.rules.records import RULE_LISTS
 from cluster.state.settings.records import SETTINGS
 from cluster.state.sign_in.working_factors import has_enrolled
+from cluster.state.site.records import MACHINES, REVISIONS
 from cluster.state.tokens.records import TOKENS
 from cluster.state.users.deleted_users import deleted_ms
 from cluster.state.users.records import DELETED_USERS, FORMER_ACCOUNTS, USERS
 from tools.restore.old_names import align_user_names
-from tools.restore.revocations import Revocation, find_revocations, last_shared_ms
 
 _LISTED: Final = {name: table.differences for name, table in TABLES.items() if isinstance(table.differences, Listed)}
 # A restore drops these itself. So the lack of a record matters only if it was made after the sides parted.
@@ -46,50 +49,26 @@ _WRITTEN_AT_FIELDS: Final = (
 )
 _EXISTS: Final = ""  # in the place of a field: only one side has the record
 _VALUE: Final = "value"  # likewise, for a record without fields
-# What each kind of revocation already says about its subject, as TABLE.FIELD.
-_EXPLAINED: Final[Mapping[str, str]] = {
-    "user_deleted": "users. former_users. former_accounts. deleted_users.",
-    "user_disabled": "users.enabled",
-    "user_blocked": "blocks. blocks.reason",
-    "group_joined": "people.added_groups",
-    "group_left": "people.added_groups",
-    "phone_lost": "people.barred",
-    "phone_changed": "people.phone people.backup_phone",
-    "token_deleted": "tokens.",
-    "token_disabled": "tokens.status",
-    "token_unassigned": "tokens.user_id",
-    "role_removed": "staff. staff.role",
-    "scope_limited": "staff.scope",
-    "client_revoked": "roles.revoked_ms",
-    "api_key_revoked": "api_keys.revoked_ms",
-    "machine_removed": "machines. machines.enrolled_ms",
-    "services_withdrawn": "machines.services",
-    "secret_changed": "site_secrets.parts",
-    "rules_changed": "rule_lists. rule_lists.file rule_lists.rules",
-}
-# What else a recovery writes when it repeats a revocation of each kind, and the kinds that this list has for it.
-_REPEATED_WITH: Final[Mapping[str, str]] = {
-    "user_deleted": "former_ties. permanent_ids.",
-    "user_forgotten": "user_deleted former_users. former_accounts. deleted_users.",
-    "user_disabled": "users.disabled_by_import people.overrides people.left_ms",
-    "user_enrolled": "users.had_token",
-    "group_joined": "people.group people.further_groups former_ties. former_ties.groups",
-    "group_left": "people.group people.further_groups former_ties. former_ties.groups",
-    "directory_groups_changed": "memberships. memberships.value",
-    "pin_changed": "pins. pins.current pins.must_change",
-    "phone_lost": "phone_changed users.had_token",
-    "token_deleted": "token_disabled token_unassigned",
-    "role_removed": "scope_limited",
-    "client_revoked": "roles.",
-}
-# The kinds of revocations whose subject is a user, and a token.
-_KINDS_OF_USERS: Final = frozenset(
-    {
-        *("user_deleted", "user_disabled", "user_blocked", "group_joined", "group_left"),
-        *("phone_lost", "phone_changed", "role_removed", "scope_limited"),
-    }
-)
-_KINDS_OF_TOKENS: Final = frozenset({"token_deleted", "token_disabled", "token_unassigned"})
+_NAME: Final = "name"  # likewise, for a user whom one side has renamed
+SITE_CHANGED: Final = "site_changed"
+_SITE: Final = ("site", "site.file")
+
+type _Place = tuple[str, str]  # a subject, and TABLE.FIELD
+
+
+class UndoneChange(NamedTuple):
+    """A change that only the old side has. `user` is empty unless it concerns one user.
+
+    Undoing an addition takes only a new user or device away. Undoing any other change may give access back.
+    `targets` are those of the revocations that make up the whole change, if any do.
+    """
+
+    kind: str
+    subject: str
+    text: str
+    user: str = ""
+    is_addition: bool = False
+    targets: frozenset[Target] = frozenset()
 
 
 class _RecordPair(NamedTuple):
@@ -105,109 +84,91 @@ class _RecordPair(NamedTuple):
         return self.old if self.new is None else self.new
 
 
-def list_differences(old: State, new: State, now_ms: int, parted: int | None = None) -> list[Revocation]:
-    """List the revocations, and then all else that differs, unless its date shows that only `new` has written it.
+class _Difference(NamedTuple):
+    pair: _RecordPair
+    subject: str
+    fields: list[str]
 
-    `parted` is the last moment that both sides have in common, if that was before the restore or failover.
+    def place_of(self, field: str) -> _Place:
+        return self.subject, f"{self.pair.table.name}.{field}"
+
+
+def list_undone(
+    end: State, new: State, began: State | None, parted_ms: int, revocations: Iterable[Revocation] = ()
+) -> list[UndoneChange]:
+    """List what `new` lacks of a history whose last state is `end`. What only `new` has written is left out.
+
+    `parted_ms` is the last moment that both have in common. If the history `began` in another state than `new`, only
+    what has changed since then counts. What one of its `revocations` stands for is listed apart from the rest.
     """
-    parted = parted or last_shared_ms(old, new)
-    stored_old = old
-    old, renamed = align_user_names(stored_old, new, parted)
-    listed = find_revocations(old, new, now_ms, parted)
-    listed += (
-        Revocation("record_differs", name, f"user {name}: named {former} on the old side", user=name)
-        for name, former in renamed.items()
-    )
-    explained = {
-        (revocation.subject, place) for revocation in listed for place in _EXPLAINED.get(revocation.kind, "").split()
-    }
+    differences = list(_list_differences(end, new, parted_ms))
+    has_other_site = _site_files_differ(site_file(end), site_file(new))
+    if began is not None:
+        differences = list(_without_inherited(differences, end, new, began, parted_ms))
+        has_other_site = has_other_site and _site_files_differ(site_file(end), site_file(began))
+    if not differences and not has_other_site:
+        return []
+
+    in_force = [each for each in revocations if not each.lifted_by]
+    explained = _find_written_places(new, in_force)
+    undone = [change for difference in differences for change in _describe(difference, explained)]
+    if has_other_site:
+        of_site = [each for each in in_force if each.target in explained[_SITE]]
+        is_explained = not _site_files_differ(site_file(end), site_file(try_revocations(new, of_site)))
+        targets = frozenset(explained[_SITE] if is_explained else ())
+        undone.append(UndoneChange(SITE_CHANGED, "site", "the site file was changed", targets=targets))
+    return undone
+
+
+def _list_differences(stored_old: State, new: State, parted_ms: int) -> Iterator[_Difference]:
+    old, renamed = align_user_names(stored_old, new, parted_ms)
+    for name, former in renamed.items():
+        yield _Difference(_RecordPair(USERS, name.encode(), former, name), name, [_NAME])
     for pair in _find_unequal_records(stored_old, old, new):
-        if _is_expected(pair, parted) or _is_part_of_another(pair, old, new):
+        if _is_expected(pair, parted_ms) or _is_part_of_another(pair, old, new):
             continue
-        subject = _subject_of(pair)
-        name = pair.table.name
-        fields = [field for field in _list_differing_fields(pair) if (subject, f"{name}.{field}") not in explained]
+        fields = _list_differing_fields(pair)
         if "had_token" in fields and has_enrolled(old, pair.key) == has_enrolled(new, pair.key):
             fields.remove("had_token")  # it is set only when needed
-        if pair.table is SETTINGS:
-            listed += (_describe_setting(pair, field) for field in fields)
-        elif fields:
-            listed.append(_describe_record(pair, subject, fields))
-    return listed
+        if fields:
+            yield _Difference(pair, _subject_of(pair), fields)
 
 
-class UndoneChange(NamedTuple):
-    """A change that a restore undoes. `user` is empty unless it concerns one user.
-
-    Undoing an addition takes only a new user or device away. Undoing any other change may give access back.
-    `places` are the differing fields of a record, as TABLE.FIELD.
-    """
-
-    kind: str
-    subject: str
-    text: str
-    user: str = ""
-    is_addition: bool = False
-    places: tuple[str, ...] = ()
+def _without_inherited(
+    differences: list[_Difference], end: State, new: State, began: State, parted_ms: int
+) -> Iterator[_Difference]:
+    """Leave out the fields that have differed from the start, and that the old side has not changed since."""
+    if not differences:
+        return
+    inherited = _list_places(_list_differences(began, new, parted_ms))
+    inherited -= _list_places(_list_differences(end, began, began.position.stamp_ms))
+    for difference in differences:
+        if fields := [field for field in difference.fields if difference.place_of(field) not in inherited]:
+            yield difference._replace(fields=fields)
 
 
-class RevocationIndex:
-    """Tells which of the listed changes are these later revocations, and whose they are."""
-
-    def __init__(self, revocations: Iterable[model.Revocation]) -> None:
-        self._callers = defaultdict[tuple[str, str], set[str]](set)
-        for revocation in revocations:
-            kind = revocation.kind.value
-            subject = "permitted_groups" if kind == "groups_changed" else revocation.subject
-            for place in (kind, *_EXPLAINED.get(kind, "").split(), *_REPEATED_WITH.get(kind, "").split()):
-                self._callers[subject, place].add(revocation.caller)
-
-    def list_callers(self, change: UndoneChange) -> list[str]:
-        """The callers of the revocations that make up the whole change; none if it has any other part."""
-        found = [self._callers.get((change.subject, place), set()) for place in change.places or (change.kind,)]
-        if not all(found) and change.kind in _KINDS_OF_TOKENS:  # it may have gone with its user
-            found = [self._callers.get((change.user, "user_deleted"), set())]
-        return sorted(set().union(*found)) if all(found) else []
+def _list_places(differences: Iterable[_Difference]) -> set[_Place]:
+    return {difference.place_of(field) for difference in differences for field in difference.fields}
 
 
-def list_undone(end: State, restored: State, began: State | None, now_ms: int, parted: int) -> list[UndoneChange]:
-    """List what a restore undoes of a later history, whose last state is `end`.
-
-    If that history `began` in another state than the restored one, only what has changed since then counts.
-    """
-
-    def compare(old: State, new: State, parted: int) -> list[UndoneChange]:
-        return [_describe_change(difference, new) for difference in list_differences(old, new, now_ms, parted)]
-
-    undone = compare(end, restored, parted)
-    if began is None or not undone:
-        return undone
-    inherited = {*compare(began, restored, parted)}
-    changed = {(each.kind, each.subject) for each in compare(end, began, began.position.stamp_ms)}
-    return [each for each in undone if each not in inherited or (each.kind, each.subject) in changed]
+def _find_written_places(new: State, revocations: Iterable[Revocation]) -> defaultdict[_Place, set[Target]]:
+    """What each revocation would change in `new`. A difference in such a place is that revocation."""
+    targets = defaultdict[_Place, set[Target]](set)
+    for revocation in revocations:
+        draft = try_revocations(new, [revocation])
+        for name, key in draft.writes:
+            if name == REVISIONS.name:
+                targets[_SITE].add(revocation.target)
+            if name in _LISTED and draft.read_packed(TABLES[name], key) != new.read_packed(TABLES[name], key):
+                pair = _RecordPair(TABLES[name], key, draft.read(TABLES[name], key), new.read(TABLES[name], key))
+                for place in _list_places([_Difference(pair, _subject_of(pair), _list_differing_fields(pair))]):
+                    targets[place].add(revocation.target)
+    return targets
 
 
-def _describe_change(difference: Revocation, new: State) -> UndoneChange:
-    key = difference.subject.encode(errors="surrogateescape")
-    user = difference.user
-    if difference.kind in _KINDS_OF_USERS:
-        user = difference.subject
-    elif difference.kind in _KINDS_OF_TOKENS and (token := new.read(TOKENS, key)):
-        user = token.user_id
-    return UndoneChange(
-        difference.kind, difference.subject, difference.text, user, difference.is_addition, difference.places
-    )
-
-
-def _describe_record(pair: _RecordPair, subject: str, fields: list[str]) -> Revocation:
-    user = subject if pair.table.of_user or pair.table is USERS else ""
-    if pair.table is TOKENS:
-        user = pair.either.user_id
-    is_addition = pair.table in (USERS, TOKENS) and pair.new is None
-    text = _describe_difference(pair, subject, fields)
-    places = tuple(f"{pair.table.name}.{field}" for field in fields)
-    subject = subject or pair.table.name
-    return Revocation("record_differs", subject, text, user=user, is_addition=is_addition, places=places)
+def _site_files_differ(one: bytes, other: bytes) -> bool:
+    """Whether two site files differ in more than their layout."""
+    return one != other and tables_in(one) != tables_in(other)
 
 
 def _find_unequal_records(stored_old: State, old: State, new: State) -> Iterator[_RecordPair]:
@@ -274,7 +235,29 @@ def _subject_of(pair: _RecordPair) -> str:
     return text if text.isprintable() or pair.table.of_user else pair.key[:4].hex()
 
 
-def _describe_difference(pair: _RecordPair, subject: str, fields: list[str]) -> str:
+def _describe(difference: _Difference, explained: Mapping[_Place, set[Target]]) -> Iterator[UndoneChange]:
+    pair, subject, fields = difference
+    if pair.table is SETTINGS:
+        yield from (_describe_setting(pair, field) for field in fields)
+        return
+    by_targets = defaultdict[frozenset[Target], list[str]](list)
+    for field in fields:
+        by_targets[frozenset(explained.get(difference.place_of(field), ()))].append(field)
+    user = subject if pair.table.of_user or pair.table is USERS else ""
+    if pair.table is TOKENS:
+        user = pair.either.user_id
+    is_addition = pair.table in (USERS, TOKENS) and pair.new is None
+    for targets, own_fields in by_targets.items():
+        kind = min(targets).kind.value if targets else "record_differs"
+        if pair.table is MACHINES and pair.new is not None and {_EXISTS, "enrolled_ms"} & {*own_fields}:
+            kind = Kind.MACHINE_REMOVED.value  # enrolling a machine again ends its certificates, as removing it does
+        text = _describe_fields(pair, subject, own_fields)
+        yield UndoneChange(kind, subject or pair.table.name, text, user, is_addition, targets)
+
+
+def _describe_fields(pair: _RecordPair, subject: str, fields: list[str]) -> str:
+    if pair.table is USERS and fields == [_NAME]:
+        return f"user {subject}: named {pair.old} on the old side"
     label = _LISTED[pair.table.name].label or pair.table.name.replace("_", " ")
     what = f"{label} {subject}".strip()
     if pair.table is TOKENS and pair.either.user_id:
@@ -286,7 +269,7 @@ def _describe_difference(pair: _RecordPair, subject: str, fields: list[str]) -> 
     return f"{what}: different on the old side ({', '.join(fields)})"
 
 
-def _describe_setting(pair: _RecordPair, name: str) -> Revocation:
+def _describe_setting(pair: _RecordPair, name: str) -> UndoneChange:
     old = getattr(pair.old, name)
     new = getattr(pair.new, name)
-    return Revocation("setting_differs", name, f"setting {name}: {old!r} on the old side, {new!r} now")
+    return UndoneChange("setting_differs", name, f"setting {name}: {old!r} on the old side, {new!r} now")

@@ -113,7 +113,7 @@ def check_stopped(
     `before` is the result of `list_source`.
     """
     recovered = prepared.recovered
-    ends = [end for end in prepared.later.ends if end.is_proven]
+    ends = [end for end in prepared.later.ends if end.is_proven and end.is_of_site]
     folder = ends[-1].folder if ends else backup_folder_of(recovered.state)
     if source is not None and recovered.kind == ARCHIVE:
         folder = source

@@ -40,6 +40,7 @@ from tools.progress import Progress
 from tools.restore import from_offsite, memory, recovery_key_files, site_folder
 from tools.restore.continuation import check_records, make_contradiction_error
 from tools.restore.later_histories import LaterFindings, gather_later_findings
+from tools.restore.offer_question import decide_on_offers, warn_of_offers
 from tools.restore.offsite_fetcher import FetchResult, RecoveryTarget, trusted_keys
 from tools.restore.request import OpenedSource, RestoreRequest
 from tools.restore.restore_keys import RestoreKeys
@@ -87,7 +88,7 @@ def prepare(request: RestoreRequest, purpose: Purpose, output: Output, now_ms: i
         recovered = read_state(source, request)
         later = LaterFindings()
         if purpose is not Purpose.DRILL:
-            recovered, later = gather_later_findings(request, source, recovered, output)
+            recovered, later = gather_later_findings(request, source, recovered, output, is_failover=False)
             _check_later_data(request, recovered, later)
     return _judge_findings(request, source, recovered, later, purpose, output, now_ms)
 
@@ -99,7 +100,7 @@ def prepare_failover(request: RestoreRequest, own: RecoveredState, output: Outpu
     """
     assert request.source is not None, "a failover continues from a node's directory"
     source = OpenedSource(request.source, request.keys.opening, HistorySelector(now_ms=now_ms), BackupFiles())
-    recovered, later = gather_later_findings(request, source, own, output)
+    recovered, later = gather_later_findings(request, source, own, output, is_failover=True)
     return _judge_findings(request, source, recovered, later, Purpose.FAILOVER, output, now_ms)
 
 
@@ -147,10 +148,14 @@ def _judge_findings(
     else:
         faults += about_age
 
-    revocations = merge_histories([revocation for end in later.ends for revocation in end.revocations])
     may_ask = purpose in {Purpose.RESTORE, Purpose.FAILOVER}
+    accepted, offered = decide_on_offers(later.offers, request.answer, recovered.identity.name, output, may_ask=may_ask)
+    revocations = merge_histories([*later.revocations, *accepted])
     choice = decide(revocations, request.answer, count_site_users(recovered.state), output, may_ask=may_ask)
-    recovered = replace(recovered, revocations=choice.kept, has_undone_callers=bool(choice.answer.undone_callers))
+    choice = replace(choice, offered=tuple(offered))
+    line = recovered.line._replace(undone_callers=choice.answer.undone_callers)
+    recovered = replace(recovered, revocations=choice.kept, line=line)
+    warnings += warn_of_offers(offered)
     warnings += _warn_of_undone_revocations(choice, list_unmatched_callers(revocations, request.answer))
     if purpose in {Purpose.DRILL, Purpose.REHEARSAL}:
         return PreparedRestore(recovered, tuple(warnings), tuple(faults), later, choice)

@@ -1,5 +1,6 @@
 """The JSON document of a restore or a failover. `statements` derives the text for people from it."""
 
+from collections import defaultdict
 from collections.abc import Sequence
 from typing import Any
 
@@ -8,6 +9,7 @@ from cluster.node.certificates.checks import fingerprint
 from cluster.node.restore.plan import RestorePlan
 from cluster.node.restore.restored_node import PROFILE_FILE, Restoration
 from cluster.node.restore.revocations.choice import Choice
+from cluster.node.restore.revocations.model import Revocation, Target
 from cluster.node.restore.state_copy import RecoveredState
 from cluster.services.site.file_facts import applications_in
 from cluster.services.site.stored_file import site_file
@@ -16,7 +18,7 @@ from cluster.state.clients import reads as client_reads
 from cluster.state.clients.reads import operators
 from cluster.state.tokens.records import TOKENS
 from cluster.state.users import reads as user_reads
-from tools.restore.differences import RevocationIndex, UndoneChange
+from tools.restore.differences import UndoneChange
 from tools.restore.later_histories import HistoryEnd
 from tools.restore.revocation_counts import rows_of
 from tools.restore.site_folder import backup_folder_of
@@ -82,7 +84,8 @@ def build_restore_document(
         "backup_folder": str(folder) if folder else None,
         "kept_revocations": rows_of(kept),
         "undone_revocations": rows_of(undone),
-        **_describe_undone_changes(ends, RevocationIndex(kept), RevocationIndex(undone)),
+        "offered_revocations": rows_of(choice.offered),
+        **_describe_undone_changes([end for end in ends if end.is_of_site], undone),
     }
 
 
@@ -100,17 +103,20 @@ def format_counts(counts: dict[str, int]) -> str:
     return ", ".join(f"{count:,} {what.removesuffix('s') if count == 1 else what}" for what, count in counts.items())
 
 
-def _describe_undone_changes(
-    ends: Sequence[HistoryEnd], kept: RevocationIndex, undone: RevocationIndex
-) -> dict[str, Any]:
+def _describe_undone_changes(ends: Sequence[HistoryEnd], undone: Sequence[Revocation]) -> dict[str, Any]:
     """List each undone change once, as proven if any history proves it. Without histories, both values are None."""
     if not ends:
         return {"undone": None, "compared_until": None}
+    callers = defaultdict[Target, set[str]](set)
+    for revocation in undone:
+        callers[revocation.target].add(revocation.caller)
     rows: dict[UndoneChange, dict[str, Any]] = {}
     proven_first = sorted(ends, key=lambda end: not end.is_proven)
     for end in proven_first:
         for change in end.undone:
-            if change not in rows and not kept.list_callers(change):
+            # The other revocations are kept, only offered, or were lifted later.
+            own_callers = sorted({caller for target in change.targets for caller in callers[target]})
+            if change not in rows and (own_callers or not change.targets):
                 rows[change] = {
                     "kind": change.kind,
                     "subject": change.subject,
@@ -119,6 +125,6 @@ def _describe_undone_changes(
                     "is_addition": change.is_addition,
                     "incarnation": end.incarnation,
                     "may_be_forged": not end.is_proven,
-                    "callers": undone.list_callers(change),
+                    "callers": own_callers,
                 }
     return {"undone": [*rows.values()], "compared_until": max(end.stamp_ms for end in ends)}

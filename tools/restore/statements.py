@@ -213,6 +213,7 @@ def list_details(document: Document, address_changes: Sequence[str]) -> Iterator
         "Warnings": document["warnings"],
         "Revocations that stay in force": [*map(describe_row, document["kept_revocations"])],
         "Undone revocations": [*map(describe_row, document["undone_revocations"])],
+        "Revocations of other histories, which are not in force": [*map(describe_row, document["offered_revocations"])],
         "Other undone changes": group_by_user(row for row in list_changes(document) if not row["callers"]),
         "Machines to remove if they won't join": list_former_machines(document),
         "If the machines have other names or IP addresses than before": address_changes,

@@ -128,7 +128,7 @@ def check_result(prepared: PreparedRestore, plan: RestorePlan, restoration: Rest
             why = f"the old site was still running at {moment(restoration.closed.ran_until_ms)}"
         yield f"--stopped-at is ignored, because {why}; time-based tokens wait as usual"
     folder = backup_folder_of(restoration.state)
-    last = max(prepared.later.ends, key=lambda end: end.stamp_ms, default=None)
+    last = max((end for end in prepared.later.ends if end.is_of_site), key=lambda end: end.stamp_ms, default=None)
     if last and last.is_proven and last.folder not in {None, folder} and plan.options.trial is None:
         yield (
             f"the site last wrote its backups to {last.folder}, but the restored site file names"

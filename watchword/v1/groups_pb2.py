@@ -24,7 +24,7 @@ _sym_db = _symbol_database.Default()
 
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19watchword/v1/groups.proto\x12\x0cwatchword.v1\"j\n\x14SetMembershipRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0f\n\x07user_id\x18\x02 \x01(\t\x12\r\n\x05group\x18\x03 \x01(\t\x12\x13\n\x06member\x18\x04 \x01(\x08H\x00\x88\x01\x01\x42\t\n\x07_member\"\x17\n\x15SetMembershipResponse\"{\n\x11ListGroupsRequest\x12\x0c\n\x04text\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x0e\n\x06source\x18\x03 \x01(\t\x12\x11\n\tpage_size\x18\x04 \x01(\r\x12\x12\n\npage_token\x18\x05 \x01(\t\x12\x13\n\x0bwith_unused\x18\x06 \x01(\x08\"u\n\x12ListGroupsResponse\x12*\n\x06groups\x18\x01 \x03(\x0b\x32\x1a.watchword.v1.GroupSummary\x12\x17\n\x0fnext_page_token\x18\x02 \x01(\t\x12\x1a\n\x12rules_have_sources\x18\x03 \x01(\x08\")\n\tGroupName\x12\x0e\n\x06source\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\"\xa8\x02\n\x0cGroupSummary\x12\x0e\n\x06source\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x14\n\x07members\x18\x03 \x01(\rH\x00\x88\x01\x01\x12\x12\n\nunenrolled\x18\x04 \x01(\r\x12\x0f\n\x07problem\x18\x05 \x01(\t\x12\x12\n\nrule_count\x18\x06 \x01(\r\x12\r\n\x05rules\x18\x07 \x03(\t\x12\x14\n\x0cis_protected\x18\x08 \x01(\x08\x12\x10\n\x08in_scope\x18\t \x01(\x08\x12\x11\n\tin_claims\x18\n \x01(\x08\x12\'\n\x05state\x18\x0b \x01(\x0e\x32\x18.watchword.v1.GroupState\x12\x10\n\x08new_name\x18\x0c \x01(\t\x12\x14\n\x0cis_permitted\x18\x14 \x01(\x08\x42\n\n\x08_membersJ\x04\x08\r\x10\x0e\"6\n\x12\x43heckGroupsRequest\x12\x0e\n\x06groups\x18\x01 \x03(\t\x12\x10\n\x08in_rules\x18\x02 \x01(\x08\"C\n\x13\x43heckGroupsResponse\x12,\n\x08\x66indings\x18\x01 \x03(\x0b\x32\x1a.watchword.v1.GroupFinding\"g\n\x0cGroupFinding\x12\r\n\x05group\x18\x01 \x01(\t\x12\'\n\x05state\x18\x02 \x01(\x0e\x32\x18.watchword.v1.GroupState\x12\x0c\n\x04text\x18\x03 \x01(\t\x12\x11\n\tspellings\x18\x04 \x03(\t\"7\n\x12RebindGroupRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\r\n\x05group\x18\x02 \x01(\t\"\x15\n\x13RebindGroupResponse\"}\n\nBoundGroup\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\n\n\x02id\x18\x02 \x01(\t\x12\r\n\x05\x65ntry\x18\x03 \x01(\t\x12\x10\n\x08new_name\x18\x04 \x01(\t\x12\x0e\n\x06misses\x18\x05 \x01(\r\x12\x0f\n\x07\x66oreign\x18\x06 \x03(\t\x12\x13\n\x0bis_released\x18\x07 \x01(\x08\"\xf9\x01\n\rGroupBindings\x12/\n\x05names\x18\x01 \x03(\x0b\x32 .watchword.v1.GroupBindings.Name\x12\x32\n\x07\x65ntries\x18\x02 \x03(\x0b\x32!.watchword.v1.GroupBindings.Entry\x1aQ\n\x04Name\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0f\n\x07sources\x18\x02 \x03(\t\x12\x14\n\x0cis_inherited\x18\x03 \x01(\x08\x12\x14\n\x0cis_ambiguous\x18\x04 \x01(\x08\x1a\x30\n\x05\x45ntry\x12\r\n\x05lease\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\n\n\x02id\x18\x03 \x01(\t\"o\n\x11\x42indGroupsRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\r\n\x05lease\x18\x02 \x01(\t\x12\r\n\x05\x65poch\x18\x03 \x01(\x04\x12(\n\x06groups\x18\x04 \x03(\x0b\x32\x18.watchword.v1.BoundGroup\"\x14\n\x12\x42indGroupsResponse\"\xc9\x01\n\x14PutGroupNamesRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\r\n\x05lease\x18\x02 \x01(\t\x12\r\n\x05\x65poch\x18\x03 \x01(\x04\x12<\n\x05parts\x18\x04 \x03(\x0b\x32-.watchword.v1.PutGroupNamesRequest.PartsEntry\x12\x13\n\x0bis_complete\x18\x05 \x01(\x08\x1a,\n\nPartsEntry\x12\x0b\n\x03key\x18\x01 \x01(\r\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"\x17\n\x15PutGroupNamesResponse*\xd1\x01\n\nGroupState\x12\x1b\n\x17GROUP_STATE_UNSPECIFIED\x10\x00\x12\x15\n\x11GROUP_STATE_READY\x10\x01\x12\x16\n\x12GROUP_STATE_UNREAD\x10\x02\x12\x17\n\x13GROUP_STATE_MISSING\x10\x03\x12\x15\n\x11GROUP_STATE_EMPTY\x10\x04\x12\x14\n\x10GROUP_STATE_GONE\x10\x05\x12\x19\n\x15GROUP_STATE_AMBIGUOUS\x10\x06\x12\x16\n\x12GROUP_STATE_UNUSED\x10\x07\x42\x1aZ\x18watchword/v1;watchwordv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x19watchword/v1/groups.proto\x12\x0cwatchword.v1\"j\n\x14SetMembershipRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\x0f\n\x07user_id\x18\x02 \x01(\t\x12\r\n\x05group\x18\x03 \x01(\t\x12\x13\n\x06member\x18\x04 \x01(\x08H\x00\x88\x01\x01\x42\t\n\x07_member\"\x17\n\x15SetMembershipResponse\"{\n\x11ListGroupsRequest\x12\x0c\n\x04text\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x0e\n\x06source\x18\x03 \x01(\t\x12\x11\n\tpage_size\x18\x04 \x01(\r\x12\x12\n\npage_token\x18\x05 \x01(\t\x12\x13\n\x0bwith_unused\x18\x06 \x01(\x08\"u\n\x12ListGroupsResponse\x12*\n\x06groups\x18\x01 \x03(\x0b\x32\x1a.watchword.v1.GroupSummary\x12\x17\n\x0fnext_page_token\x18\x02 \x01(\t\x12\x1a\n\x12rules_have_sources\x18\x03 \x01(\x08\")\n\tGroupName\x12\x0e\n\x06source\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\"\xa8\x02\n\x0cGroupSummary\x12\x0e\n\x06source\x18\x01 \x01(\t\x12\x0c\n\x04name\x18\x02 \x01(\t\x12\x14\n\x07members\x18\x03 \x01(\rH\x00\x88\x01\x01\x12\x12\n\nunenrolled\x18\x04 \x01(\r\x12\x0f\n\x07problem\x18\x05 \x01(\t\x12\x12\n\nrule_count\x18\x06 \x01(\r\x12\r\n\x05rules\x18\x07 \x03(\t\x12\x14\n\x0cis_protected\x18\x08 \x01(\x08\x12\x10\n\x08in_scope\x18\t \x01(\x08\x12\x11\n\tin_claims\x18\n \x01(\x08\x12\'\n\x05state\x18\x0b \x01(\x0e\x32\x18.watchword.v1.GroupState\x12\x10\n\x08new_name\x18\x0c \x01(\t\x12\x14\n\x0cis_permitted\x18\x14 \x01(\x08\x42\n\n\x08_membersJ\x04\x08\r\x10\x0e\"6\n\x12\x43heckGroupsRequest\x12\x0e\n\x06groups\x18\x01 \x03(\t\x12\x10\n\x08in_rules\x18\x02 \x01(\x08\"C\n\x13\x43heckGroupsResponse\x12,\n\x08\x66indings\x18\x01 \x03(\x0b\x32\x1a.watchword.v1.GroupFinding\"g\n\x0cGroupFinding\x12\r\n\x05group\x18\x01 \x01(\t\x12\'\n\x05state\x18\x02 \x01(\x0e\x32\x18.watchword.v1.GroupState\x12\x0c\n\x04text\x18\x03 \x01(\t\x12\x11\n\tspellings\x18\x04 \x03(\t\"7\n\x12RebindGroupRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\r\n\x05group\x18\x02 \x01(\t\"\x15\n\x13RebindGroupResponse\"}\n\nBoundGroup\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\n\n\x02id\x18\x02 \x01(\t\x12\r\n\x05\x65ntry\x18\x03 \x01(\t\x12\x10\n\x08new_name\x18\x04 \x01(\t\x12\x0e\n\x06misses\x18\x05 \x01(\r\x12\x0f\n\x07\x66oreign\x18\x06 \x03(\t\x12\x13\n\x0bis_released\x18\x07 \x01(\x08\"o\n\x11\x42indGroupsRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\r\n\x05lease\x18\x02 \x01(\t\x12\r\n\x05\x65poch\x18\x03 \x01(\x04\x12(\n\x06groups\x18\x04 \x03(\x0b\x32\x18.watchword.v1.BoundGroup\"\x14\n\x12\x42indGroupsResponse\"\xc9\x01\n\x14PutGroupNamesRequest\x12\x12\n\nrequest_id\x18\x01 \x01(\t\x12\r\n\x05lease\x18\x02 \x01(\t\x12\r\n\x05\x65poch\x18\x03 \x01(\x04\x12<\n\x05parts\x18\x04 \x03(\x0b\x32-.watchword.v1.PutGroupNamesRequest.PartsEntry\x12\x13\n\x0bis_complete\x18\x05 \x01(\x08\x1a,\n\nPartsEntry\x12\x0b\n\x03key\x18\x01 \x01(\r\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\"\x17\n\x15PutGroupNamesResponse*\xd1\x01\n\nGroupState\x12\x1b\n\x17GROUP_STATE_UNSPECIFIED\x10\x00\x12\x15\n\x11GROUP_STATE_READY\x10\x01\x12\x16\n\x12GROUP_STATE_UNREAD\x10\x02\x12\x17\n\x13GROUP_STATE_MISSING\x10\x03\x12\x15\n\x11GROUP_STATE_EMPTY\x10\x04\x12\x14\n\x10GROUP_STATE_GONE\x10\x05\x12\x19\n\x15GROUP_STATE_AMBIGUOUS\x10\x06\x12\x16\n\x12GROUP_STATE_UNUSED\x10\x07\x42\x1aZ\x18watchword/v1;watchwordv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -34,8 +34,8 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['DESCRIPTOR']._serialized_options = b'Z\030watchword/v1;watchwordv1'
   _globals['_PUTGROUPNAMESREQUEST_PARTSENTRY']._loaded_options = None
   _globals['_PUTGROUPNAMESREQUEST_PARTSENTRY']._serialized_options = b'8\001'
-  _globals['_GROUPSTATE']._serialized_start=1816
-  _globals['_GROUPSTATE']._serialized_end=2025
+  _globals['_GROUPSTATE']._serialized_start=1564
+  _globals['_GROUPSTATE']._serialized_end=1773
   _globals['_SETMEMBERSHIPREQUEST']._serialized_start=43
   _globals['_SETMEMBERSHIPREQUEST']._serialized_end=149
   _globals['_SETMEMBERSHIPRESPONSE']._serialized_start=151
@@ -60,20 +60,14 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_REBINDGROUPRESPONSE']._serialized_end=1070
   _globals['_BOUNDGROUP']._serialized_start=1072
   _globals['_BOUNDGROUP']._serialized_end=1197
-  _globals['_GROUPBINDINGS']._serialized_start=1200
-  _globals['_GROUPBINDINGS']._serialized_end=1449
-  _globals['_GROUPBINDINGS_NAME']._serialized_start=1318
-  _globals['_GROUPBINDINGS_NAME']._serialized_end=1399
-  _globals['_GROUPBINDINGS_ENTRY']._serialized_start=1401
-  _globals['_GROUPBINDINGS_ENTRY']._serialized_end=1449
-  _globals['_BINDGROUPSREQUEST']._serialized_start=1451
-  _globals['_BINDGROUPSREQUEST']._serialized_end=1562
-  _globals['_BINDGROUPSRESPONSE']._serialized_start=1564
-  _globals['_BINDGROUPSRESPONSE']._serialized_end=1584
-  _globals['_PUTGROUPNAMESREQUEST']._serialized_start=1587
-  _globals['_PUTGROUPNAMESREQUEST']._serialized_end=1788
-  _globals['_PUTGROUPNAMESREQUEST_PARTSENTRY']._serialized_start=1744
-  _globals['_PUTGROUPNAMESREQUEST_PARTSENTRY']._serialized_end=1788
-  _globals['_PUTGROUPNAMESRESPONSE']._serialized_start=1790
-  _globals['_PUTGROUPNAMESRESPONSE']._serialized_end=1813
+  _globals['_BINDGROUPSREQUEST']._serialized_start=1199
+  _globals['_BINDGROUPSREQUEST']._serialized_end=1310
+  _globals['_BINDGROUPSRESPONSE']._serialized_start=1312
+  _globals['_BINDGROUPSRESPONSE']._serialized_end=1332
+  _globals['_PUTGROUPNAMESREQUEST']._serialized_start=1335
+  _globals['_PUTGROUPNAMESREQUEST']._serialized_end=1536
+  _globals['_PUTGROUPNAMESREQUEST_PARTSENTRY']._serialized_start=1492
+  _globals['_PUTGROUPNAMESREQUEST_PARTSENTRY']._serialized_end=1536
+  _globals['_PUTGROUPNAMESRESPONSE']._serialized_start=1538
+  _globals['_PUTGROUPNAMESRESPONSE']._serialized_end=1561
 # @@protoc_insertion_point(module_scope)

@@ -420,7 +420,6 @@ class ReplaceRulesRequest(_message.Message):
     READ_GROUPS_FIELD_NUMBER: _builtins.int
     LIST_AFTER_FIELD_NUMBER: _builtins.int
     APPLICATION_TABLES_FIELD_NUMBER: _builtins.int
-    BINDINGS_FIELD_NUMBER: _builtins.int
     request_id: _builtins.str
     """Up to 56 visible ASCII characters; otherwise as in VerifyRequest."""
     file: _builtins.bytes
@@ -455,12 +454,6 @@ class ReplaceRulesRequest(_message.Message):
     def site_parts(self) -> _containers.RepeatedScalarFieldContainer[_builtins.bytes]:
         """Up to two parts of the site file and its needs that were not stored with Site.PutPart."""
 
-    @_builtins.property
-    def bindings(self) -> _groups_pb2.GroupBindings:
-        """For `watchword rejoin`: bind these names, and change the rules and `site` in the same step. `keeps_rules` and `site`
-        then need no dry run, and a dry run checks `replaces`. It needs an operator's certificate.
-        """
-
     def __init__(
         self,
         *,
@@ -477,11 +470,10 @@ class ReplaceRulesRequest(_message.Message):
         read_groups: _builtins.bool = ...,
         list_after: _builtins.str | None = ...,
         application_tables: _builtins.bytes = ...,
-        bindings: _groups_pb2.GroupBindings | None = ...,
     ) -> None: ...
-    _HasFieldArgType: _TypeAlias = _typing.Literal["_list_after", b"_list_after", "bindings", b"bindings", "list_after", b"list_after", "site", b"site"]  # noqa: Y015
+    _HasFieldArgType: _TypeAlias = _typing.Literal["_list_after", b"_list_after", "list_after", b"list_after", "site", b"site"]  # noqa: Y015
     def HasField(self, field_name: _HasFieldArgType) -> _builtins.bool: ...
-    _ClearFieldArgType: _TypeAlias = _typing.Literal["_list_after", b"_list_after", "application_tables", b"application_tables", "at_once", b"at_once", "bindings", b"bindings", "dry_run", b"dry_run", "file", b"file", "keeps_rules", b"keeps_rules", "list_after", b"list_after", "parts", b"parts", "permitted_groups", b"permitted_groups", "read_groups", b"read_groups", "replaces", b"replaces", "request_id", b"request_id", "site", b"site", "site_parts", b"site_parts"]  # noqa: Y015
+    _ClearFieldArgType: _TypeAlias = _typing.Literal["_list_after", b"_list_after", "application_tables", b"application_tables", "at_once", b"at_once", "dry_run", b"dry_run", "file", b"file", "keeps_rules", b"keeps_rules", "list_after", b"list_after", "parts", b"parts", "permitted_groups", b"permitted_groups", "read_groups", b"read_groups", "replaces", b"replaces", "request_id", b"request_id", "site", b"site", "site_parts", b"site_parts"]  # noqa: Y015
     def ClearField(self, field_name: _ClearFieldArgType) -> None: ...
     _WhichOneofReturnType__list_after: _TypeAlias = _typing.Literal["list_after"]  # noqa: Y015
     _WhichOneofArgType__list_after: _TypeAlias = _typing.Literal["_list_after", b"_list_after"]  # noqa: Y015

@@ -21,7 +21,7 @@ class History:
     - `origins` are the restores and failovers that have led to it, by the counter of the incarnation that each began.
     - `branch` tells two histories of one incarnation apart.
     - `needs_key`: the files were sealed under another key.
-    - `went_on_at`: its nodes were reverted to snapshots, and this is a point of the history that went on after these.
+    - `is_reverted`: its nodes were reverted to snapshots, and have found that the site had gone on after these.
     """
 
     cluster_id: str
@@ -34,7 +34,7 @@ class History:
     line: ConsistentPoints = field(default_factory=ConsistentPoints)
     branch: str = ""
     needs_key: bool = False
-    went_on_at: LogPoint | None = None
+    is_reverted: bool = False
 
     @property
     def incarnation(self) -> str:

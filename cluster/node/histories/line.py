@@ -79,7 +79,7 @@ def _find_verdict(history: History, own: History) -> bool | None:
     if history is own:
         return True
     if history.incarnation == own.incarnation:
-        return own.went_on_at is not None and history.passes_through(own.went_on_at)
+        return own.is_reverted
     for _, origin in sorted(own.origins.items(), reverse=True):
         points = [point_of(each) for each in origin.reached if each.incarnation == history.incarnation]
         if points:
@@ -148,9 +148,9 @@ def find_last_read(former: History, own: History) -> Until:
     origin = own.origin_after(former)
     if origin is None:
         return Until(index=former.origin.index if former.origin else 0)
-    # Stored by 0.11.0: it has not recorded how far it read. A failover that undid nothing has nothing to protect.
-    is_plain_failover = origin.is_failover and not origin.has_undone_callers
-    return Until(stamp_ms=origin.last_ms if is_plain_failover else max(origin.at_ms, origin.last_ms))
+    # Stored by 0.11.0: a recovery that has not recorded how far it read may have undone all that came before it.
+    may_have_undone = not origin.reached and (origin.has_undone_callers or not origin.is_failover)
+    return Until(stamp_ms=max(origin.at_ms, origin.last_ms) if may_have_undone else origin.last_ms)
 
 
 def has_read(origin: Origin, incarnation: str, stamp_ms: int) -> bool:
@@ -171,7 +171,7 @@ def as_reverted(history: History, foreign: ForeignEntry | None) -> History:
     """The history of nodes that have recorded this entry. After a revert, it was the site's up to the snapshots."""
     if foreign is None or not foreign.is_revert:
         return history
-    return replace(history, written_ms=foreign.parted_ms, went_on_at=point_of(foreign))
+    return replace(history, written_ms=foreign.parted_ms, is_reverted=True)
 
 
 def point_of(entry: ForeignEntry | Reached) -> LogPoint:

@@ -23,7 +23,7 @@ from cluster.node.histories.history import History, histories_of
 from cluster.node.progress import OnProgress, no_progress
 from cluster.node.restore.archive_source import apply_archives, make_progress_callback
 from cluster.node.restore.source import data_files_of
-from cluster.node.restore.state_copy import StateCopy, read_copy
+from cluster.node.restore.state_copy import AfterMomentError, StateCopy, read_copy
 from cluster.node.restore.survey import survey
 from cluster.node.storage.replay import EVERYTHING, Until, replay
 from cluster.raft.entries import NO_OP
@@ -188,6 +188,18 @@ def group_by_history(found: Iterable[HistoryFiles]) -> list[list[HistoryFiles]]:
     return groups
 
 
+def join_parts(parts: Sequence[HistoryFiles]) -> History:
+    """One history, with what all its places know of its dates and origins."""
+    histories = [part.history for part in parts]
+    longest = max(histories, key=lambda each: each.last_index)
+    return replace(
+        longest,
+        began_ms=min(filter(None, (each.began_ms for each in histories if each.origin)), default=longest.began_ms),
+        written_ms=max(filter(None, (each.written_ms for each in histories)), default=None),
+        origins=max((each.origins for each in histories), key=len),
+    )
+
+
 def find_last_shared_entry(node: HistoryFiles, folder: HistoryFiles, keys: KeyUnwrapper, identity: Identity) -> int:
     """The index of the last entry that both a node's journal and a folder's archive have, or 0 if none can be read."""
     try:
@@ -239,27 +251,31 @@ class HistoryReplay:
     def has_advanced(self) -> bool:
         return bool(self.used_places)
 
-    def replay_to_end(self, start: StateCopy | None, on_load: Callable[[State], None]) -> StateCopy | None:
+    def replay_to_end(
+        self, start: StateCopy | None, on_load: Callable[[State], None], until: Until = EVERYTHING
+    ) -> StateCopy | None:
         """Continue `start`, which changes, or else the first backup. After a gap, go on with the next backup.
 
         `on_load` gets each state that is loaded, before any entry is applied to it. Returns None if there is no state.
+        If the replay stops `until` some entry, call this again for the rest.
         """
         copy = start
         obstacles = []
         if copy is not None:
-            copy = self._skip_to_newest_backup(copy, on_load)
-            obstacles = self._apply_entries(copy, EVERYTHING)
+            copy = self._skip_to_newest_backup(copy, on_load, until)
+            obstacles = self._apply_entries(copy, until)
         for backup, part in self._list_backups():
             if copy is not None and backup.index <= copy.state.position.index:
                 continue
-            loaded = self._load_or_note_problem(part, backup)
+            loaded = self._load_or_note_problem(part, backup, until)
             if loaded is None:
                 continue
             self.used_places.append(part.place)
             on_load(loaded.state)
-            copy = self._skip_to_newest_backup(loaded, on_load)
-            obstacles = self._apply_entries(copy, EVERYTHING)
-        self.problems += obstacles  # only the last ones, since a backup has bridged the others
+            copy = self._skip_to_newest_backup(loaded, on_load, until)
+            obstacles = self._apply_entries(copy, until)
+        if until == EVERYTHING:
+            self.problems += obstacles  # only the last ones, since a backup has bridged the others
         return copy
 
     def replay_to_index(self, index: int, known: StateCopy | None = None) -> StateCopy | None:
@@ -281,7 +297,7 @@ class HistoryReplay:
                     return loaded
         return None if known is None else replace(known, state=known.state.copy())
 
-    def _skip_to_newest_backup(self, copy: StateCopy, on_load: Callable[[State], None]) -> StateCopy:
+    def _skip_to_newest_backup(self, copy: StateCopy, on_load: Callable[[State], None], until: Until) -> StateCopy:
         """Return the newest backup if it shows the same as the entries before it, and is quicker. Otherwise `copy`."""
         # Loading a token takes less time than applying an entry.
         quicker_after = copy.state.position.index + copy.state.count(TOKENS)
@@ -289,8 +305,8 @@ class HistoryReplay:
             if backup.index <= quicker_after or not self.may_skip:
                 continue
             try:
-                loaded = self._load(part, backup)
-            except DatastoreError, NodeError:
+                loaded = self._load(part, backup, until)
+            except DatastoreError, NodeError, AfterMomentError:
                 continue  # the replay reports what it needs and can't read
             if not shows_all_use(copy.state, loaded.state):
                 return copy
@@ -304,13 +320,17 @@ class HistoryReplay:
         backups = [(backup, part) for part in self.parts for backup in part.holding.backups]
         return sorted(backups, key=lambda pair: pair[0])
 
-    def _load(self, part: HistoryFiles, backup: BackupFile) -> StateCopy:
+    def _load(self, part: HistoryFiles, backup: BackupFile, until: Until) -> StateCopy:
         self.check_room(part, backup.path)
-        return read_copy(part.files, backup.path, self.keys, EVERYTHING, self.on_progress)
+        return read_copy(part.files, backup.path, self.keys, until, self.on_progress)
 
-    def _load_or_note_problem(self, part: HistoryFiles, backup: BackupFile) -> StateCopy | None:
+    def _load_or_note_problem(
+        self, part: HistoryFiles, backup: BackupFile, until: Until = EVERYTHING
+    ) -> StateCopy | None:
         try:
-            return self._load(part, backup)
+            return self._load(part, backup, until)
+        except AfterMomentError:
+            return None
         except (DatastoreError, NodeError) as error:
             self.lacks_key |= isinstance(error, WrongKey)
             self.problems.append(ReadProblem(part.place, error.problem))

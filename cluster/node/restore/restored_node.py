@@ -112,7 +112,7 @@ def begin_incarnation(
         options,
         has_directories_apart=has_directories_apart(site_file(recovered.state)),
         lost_facts=find_lost_facts(recovered.state) if may_lack_facts(recovered.state, VERSION) else None,
-        has_undone_callers=recovered.has_undone_callers,
+        line=recovered.line,
     )
     try:
         state, closed = reincarnate(recovered.state, successor, options, recovered.later)

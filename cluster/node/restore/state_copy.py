@@ -11,6 +11,7 @@ from cluster.node.restore.revocations.model import Revocation
 from cluster.node.storage.replay import Until
 from cluster.state.apply import State
 from cluster.state.codes_used_later import LaterTokenUse
+from cluster.state.members.origins import TakenLine
 from datastore.backups.listing import IncarnationFiles
 from datastore.datafile import DataFileSummary, Identity, read_data_file
 from datastore.errors import Damaged, StorageFailed, WrongKey
@@ -29,7 +30,7 @@ class RecoveredState:
     - `highest_incarnation` is the highest one in the source.
     - `passed_over` lists the damaged copies, with the reasons.
     - `later` has the use of tokens after the target, and `revocations` those that stay, once the caller has them.
-    - `has_undone_callers`: the operator has named callers whose later revocations don't stay.
+    - `line` is what the new incarnation records of the later histories, and of the operator's answer.
     - `continued_from` names the other places whose later entries were applied to the source.
     - `unrecognized` names the files in a folder that are neither backups nor archive files.
     - `hiding` names those of them that are renamed files of this cluster, with changes that the restore should have.
@@ -58,7 +59,7 @@ class RecoveredState:
     copy: StateCopy | None = None
     histories: Mapping[History, IncarnationFiles] | None = None
     revocations: tuple[Revocation, ...] = ()
-    has_undone_callers: bool = False
+    line: TakenLine = field(default_factory=TakenLine)
     continued_from: tuple[str, ...] = ()
 
     @property

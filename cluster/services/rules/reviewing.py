@@ -1,6 +1,6 @@
 """Answers the dry run of ReplaceRules: it tries the proposed change on the state, and compares the two states."""
 
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 from itertools import islice
 from typing import Any, Final
@@ -44,11 +44,10 @@ class Reviews:
         index: RuleIndex | None,
         answer: ReplaceRulesResponse,
         context: aio.ServicerContext[Any, Any],
-        after: State | None = None,
     ) -> ReplaceRulesResponse:
-        """Add the results to the answer. `index` has the request's rules, unless it keeps them or `after` has them."""
+        """Add the results to the answer. `index` has the request's rules, unless it keeps them."""
         groups = _groups_in(self._gateway.state, request)
-        after = after or await self._preview_site_change(request)
+        after = await self._preview_site_change(request)
         state = self._gateway.state
         now_ms = state.position.stamp_ms
         old = policies.policy_in_effect(state, now_ms)
@@ -84,17 +83,12 @@ class Reviews:
         """The state after the real command for the request's change of the site, if it has one."""
         if not request.HasField("site"):
             return self._gateway.state
-        state = self.with_parts(request)
-        return self._gateway.preview_state(state, *await activation_of(state, request.site))
-
-    def with_parts(self, request: ReplaceRulesRequest, further: Iterable[bytes] = ()) -> State:
-        """The state as if the parts in the request had been uploaded."""
         state = self._gateway.state
         if len(request.site_parts) > _SITE_PARTS_MAX:
             raise invalid("site_parts", f"must be at most {_SITE_PARTS_MAX}")
-        for part in (*request.site_parts, *further):
+        for part in request.site_parts:  # as if they had been uploaded
             state = self._gateway.preview_state(state, PutPart(part))
-        return state
+        return self._gateway.preview_state(state, *await activation_of(state, request.site))
 
 
 async def _page(

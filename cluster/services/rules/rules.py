@@ -16,7 +16,6 @@ from cluster.services.errors import CallError, ErrorKind, invalid
 from cluster.services.rules import (
     group_calls,
     group_checks,
-    repeating,
     restrictions,
     review,
     rule_file,
@@ -125,12 +124,9 @@ class RulesService(group_calls.GroupCalls):
         request_id = fields.visible_ascii("request_id", request.request_id, limits.BATCH_REQUEST_ID_CHARACTERS_MAX)
         replaces = fields.check_range("replaces", request.replaces, 0, _REVISION_MAX)
         state = await self._gateway.read_latest_state(context)
-        repeats = request.HasField("bindings")
         is_partial = request.keeps_rules or request.HasField("site")
-        if not request.dry_run and (request.permitted_groups or (is_partial and not repeats)):
+        if not request.dry_run and (request.permitted_groups or is_partial):
             raise invalid("dry_run", "must be set with permitted_groups, keeps_rules and site")
-        if request.keeps_rules and repeats:
-            return await self._replace_again(request, (), context)
         if request.keeps_rules:
             return await self._reviews.answer(request, None, messages.ReplaceRulesResponse(), context)
         file = _content(state, tuple(request.parts)) + request.file
@@ -141,8 +137,6 @@ class RulesService(group_calls.GroupCalls):
         packed = revisions.pack_rules(index.rules)
         if len(packed) > CONTENT_BYTES_MAX:
             raise invalid("file", "must have fewer entries")
-        if repeats:
-            return await self._replace_again(request, (file, packed), context)
         state = self._gateway.state
         group_checks.check_groups(state, group_uses.Use.RULES, index.groups.named)
         awaited = [] if request.at_once else revisions.awaited_groups(state, index, state.position.stamp_ms)
@@ -161,23 +155,6 @@ class RulesService(group_calls.GroupCalls):
         )
         answer.revision = ReplaceRules.ANSWER.value_of(result)
         return answer
-
-    async def _replace_again(
-        self, request: messages.ReplaceRulesRequest, contents: tuple[bytes, ...], context: Context
-    ) -> messages.ReplaceRulesResponse:
-        """`contents` are the rule file and its packed rules, or nothing if the rules stay."""
-        gateway = self._gateway
-        digests = [tuple(sha256(part).digest() for part in split(each)) for each in contents]
-        rules = ReplaceRules(request.replaces, digests[0], digests[1]) if contents else None
-        if request.dry_run:
-            state = self._reviews.with_parts(request, (part for each in contents for part in split(each)))
-            after = gateway.preview_state(state, *await repeating.command_of(state, request, rules))
-            return await self._reviews.answer(request, None, messages.ReplaceRulesResponse(), context, after)
-        command, facts = await repeating.command_of(gateway.state, request, rules)
-        for name, content in zip("fr", contents, strict=False):
-            await self._store_parts(content, f"{request.request_id}/{name}", context)
-        result = await gateway.propose_or_raise(command, request.request_id, context, facts)
-        return messages.ReplaceRulesResponse(revision=command.ANSWER.value_of(result))
 
     async def _store_parts(self, content: bytes, request_id: str, context: Context) -> Parts:
         parts = split(content)

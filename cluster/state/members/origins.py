@@ -1,6 +1,6 @@
 """The restores and failovers that have led to this state. They happen outside the log, so their events come later."""
 
-from typing import Final
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -8,11 +8,19 @@ from cluster.state.core.context import Context, Reads
 from cluster.state.core.results import Event
 from cluster.state.core.store import Transaction
 from cluster.state.members.membership import members_of
-from cluster.state.members.records import ORIGINS, Origin
+from cluster.state.members.records import ORIGINS, Origin, Reached
 from cluster.state.migrations import MIGRATED
 
 _COUNTER_BYTES: Final = 8
 AWAITED_MS: Final = 30 * 86_400_000  # so that a site that stays smaller is not warned forever
+
+
+class TakenLine(NamedTuple):
+    """What a recovery has decided. These fields of its `Origin` record that for all later ones."""
+
+    reached: tuple[Reached, ...] = ()
+    others: tuple[str, ...] = ()
+    undone_callers: tuple[str, ...] = ()
 
 
 def key_of(counter: int) -> bytes:

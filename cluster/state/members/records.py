@@ -109,7 +109,7 @@ class Origin(Record, frozen=True):
     awaited: tuple[str, ...] = ()  # the names of those that have not joined since
     joined_ms: int = 0  # when the last of them joined, or the site was complete
     migrated: tuple[str, ...] = ()  # the changes of `migrations.upgrade_records`, until they are announced
-    has_undone_callers: bool = False  # the operator has undone some callers' later revocations; since version 15
+    has_undone_callers: bool = False  # stored by 0.11.0, in place of `undone_callers`
     # Since version 16, what it has taken for the site's line, and the operator's answers:
     reached: tuple[Reached, ...] = ()
     others: tuple[str, ...] = ()  # the names of the incarnations that were not the site's

@@ -34,7 +34,10 @@ class ReplaceRules(Command, frozen=True):
 
 
 class RepeatAccess(Command, frozen=True):
-    """Changes the rules, the site file and the bindings of group names together. `generated` is as in ActivateSite."""
+    """Changes the rules, the site file and the bindings of group names together. `generated` is as in ActivateSite.
+
+    Stored by 0.11.0: its `rejoin` has proposed this, and nothing does now.
+    """
 
     KIND = 1101
     SINCE = 10

@@ -28,13 +28,14 @@ class Choice:
     """The outcome of an `answer`.
 
     `undone` has only what no other caller keeps in force. `over_limit` names the callers who have restricted too many
-    users in data that may be forged.
+    users in data that may be forged. `offered` are the revocations of other histories that were not accepted.
     """
 
     kept: tuple[Revocation, ...] = ()
     undone: tuple[Revocation, ...] = ()
     over_limit: tuple[str, ...] = ()
     answer: Answer = Answer()
+    offered: tuple[Revocation, ...] = ()
 
 
 def parse_answer(callers: Iterable[str], *, keeps_all: bool) -> Answer:
@@ -43,9 +44,9 @@ def parse_answer(callers: Iterable[str], *, keeps_all: bool) -> Answer:
 
 
 def merge_histories(revocations: Sequence[Revocation]) -> list[Revocation]:
-    """Keep one of each revocation, and drop those without a caller if any history with as much proof names one.
+    """Keep one of each revocation, and drop those without a caller if a reading with as much proof names one.
 
-    An earlier recovery has repeated revocations without their callers. Otherwise no second attempt could undo them.
+    The histories may have been read twice, with different keys, and an accepted offer may repeat what the line has.
     """
     in_force = [each for each in revocations if not each.lifted_by]
     named = {(each.target, each.version, each.is_proven) for each in in_force if each.caller != UNKNOWN}

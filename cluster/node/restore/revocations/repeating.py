@@ -1,6 +1,7 @@
 """Makes the kept revocations in the state of a new incarnation, before any node has it."""
 
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from functools import partial
 from typing import Final
 
@@ -49,6 +50,16 @@ def repeat_revocations(state: State, revocations: Iterable[Revocation]) -> list[
     return refused
 
 
+def try_revocations(state: State, revocations: Iterable[Revocation]) -> Transaction:
+    """A draft with the changes that these revocations would make. The state stays as it is."""
+    draft = state.begin_draft()
+    context = _context_of(state)
+    for revocation in sorted(revocations, key=lambda each: (_ORDER[each.kind], each.at_ms, each.target)):
+        with suppress(Refused):
+            revocation.repeat(draft, context)
+    return draft
+
+
 def add_operator_again(state: State, name: str, certificate: IssuedCertificate) -> None:
     """Let the restoring operator in, although the later data has revoked that name."""
     change = partial(of_credentials.add_operator_again, state.identity.cluster_id, name, certificate)
@@ -76,7 +87,7 @@ def _commit(state: State, change: Repeat, context: Context) -> None:
 
 def _context_of(state: State) -> Context:
     """The new node makes the changes, with an operator's rights."""
-    (member_id,) = state.keys(MEMBERS)
+    member_id = min(state.keys(MEMBERS))
     author = f"node/{member_id.decode()}"
     applications = programs.applications_by_service(state)
     return Context(
