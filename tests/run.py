@@ -44,6 +44,7 @@ PROGRAMS = (
     "tools.drill.run",
     "anyio._backends._asyncio",
     "httpcore",
+    "typer._adapters",
     "uvicorn.protocols.http.httptools_impl",
     *(f"frontends.{each.parent.name}.service" for each in Path(__file__).parents[1].glob("frontends/*/service.py")),
 )
@@ -59,6 +60,7 @@ def import_all() -> None:
     importlib.import_module("demo.web")
     for name in (*(f"tools.{name}" for name in MODULES), *PROGRAMS):
         importlib.import_module(name)
+    importlib.import_module("pydantic").TypeAdapter(int)  # for typer; the first one searches all packages for plugins
     importlib.import_module("frontends.web.languages").catalogues()
     importlib.import_module("frontends.web.pages").templates()
     importlib.import_module("connectors.mail.templates").Templates.load(None, "en", {"organisation": "", "contact": ""})

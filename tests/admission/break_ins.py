@@ -12,6 +12,7 @@ from tests.admission.keys import ApiKey, BackupKey, Certificate, MachineCertific
 from tests.admission.profiles import add_profiles
 from tests.admission.recoveries import lose_the_site, restore_installed
 from tests.admission.site import OPERATOR
+from tests.admission.situations import Situation
 from tests.admission.users import PROGRAMS
 from tests.support.end_to_end.running import wait_for
 
@@ -51,6 +52,7 @@ def recover_from_theft(history: History, deck: Deck) -> None:
     recipients = [key.is_valid for key in history.find(BackupKey) if key.recipient]
     sessions = [each.is_valid for each in history.find(Factor) if each.ends_with_recovery and not each.method]
     ended = [*gates_of(history, Certificate, BypassCode), *recipients, *sessions]
+    history.recoveries.append(len(history.model.changes))
     history.model.record("recovery", "replaces the authority", shuts=ended, opens=[follower.is_valid])
     finish(history)
 
@@ -67,6 +69,7 @@ def recover_from_intruder(history: History, deck: Deck) -> None:
 def finish(history: History) -> None:
     """Add the clients again, and replace the secrets of some users. The others keep theirs."""
     site = history.site
+    history.situations[Situation.BREAK_IN] += 1
     history.points.clear()
     site.close_callers()
     for certificate in history.find(Certificate):

@@ -1,4 +1,4 @@
-"""Failures of machines that lose nothing. Each ends with three nodes that serve."""
+"""Failures of machines that lose nothing. Each ends with all nodes serving."""
 
 import signal
 
@@ -31,6 +31,11 @@ def freeze_one(history: History, deck: Deck) -> None:
 
 def cut_power(history: History, deck: Deck) -> None:
     history.site.stop(history.site.machines, kill=True)
+    history.site.start(history.site.machines)
+
+
+def shut_down(history: History, deck: Deck) -> None:
+    history.site.stop(history.site.machines)
     history.site.start(history.site.machines)
 
 

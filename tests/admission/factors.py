@@ -16,7 +16,7 @@ from demo.telephones.passkey import Browser
 from tests.admission.history import Credential, History, MustWait
 from tests.admission.model import Needs
 from tests.admission.profiles import SERVICES
-from tests.admission.site import Caller
+from tests.admission.site import CALL_S, Caller
 from tests.admission.users import CALLS_ARE_ALLOWED, INTRANET, User
 from tests.support.app_phone import Phone
 from watchword import AccessContext, Verification, WatchwordError
@@ -27,6 +27,7 @@ PORTAL, APP = "https://mfa.example.org", "https://app.mfa.example.org"
 PRESSES = 5  # how often a user presses the token's button when its code was skipped
 SKIPPED_MAX = 1000
 STEP_S = 30
+REFUSALS_TOLERATED = 2  # of the five that lock a user
 
 
 def access_to(application: str) -> AccessContext:
@@ -63,20 +64,27 @@ class Factor(Credential):
         super().__init__(f"{name} of {holder.label}")
         self.holder = holder
 
+    def is_private(self, history: History) -> bool:
+        return True
+
     def verify(self, history: History, application: str, passcode: str = "", **options) -> Verification:
         if self.holder.is_own_user:
             result = history.site.caller(application).verify(self.holder.own_id, passcode)
         else:
             result = history.site.caller().verify(self.holder.name, passcode, access=access_to(application), **options)
         self.last_reason = result.reason
+        assert result.reason != "LOCKED", f"a lockout hides whether {self.name} gets in"
         if not result.accepted and result.reason != "RESTORED":
-            self.unlock(history)
+            self.holder.refusals_left -= 1
+            if self.holder.refusals_left < 0:
+                self.unlock(history)
         return result
 
     def unlock(self, history: History) -> None:
         """The site has the default lockout, which would hide a later acceptance."""
         with suppress(NotFound):
             history.site.caller().unlock_user(self.holder.name)
+            self.holder.refusals_left = REFUSALS_TOLERATED
 
 
 class Device(Factor):
@@ -121,6 +129,9 @@ class CounterToken(Device):
         super().__init__(counter.name, holder, token_id)
         self.counter = counter
         self.is_on_phone = not counter.is_hardware
+
+    def is_private(self, history: History) -> bool:
+        return not any(each.counter is self.counter and each is not self for each in history.find(CounterToken))
 
     def attempt(self, history: History, application: str, pin: str = "") -> bool:
         counter = self.counter
@@ -190,7 +201,7 @@ class Challenged(Factor):
         access = access_to(application)
         challenge = front_end.begin(self.holder.name, session, method=self.contact, shows_number=True, access=access)
         if challenge.is_open and self.answer(history, challenge):
-            challenge = front_end.await_(challenge.challenge_id, timeout_s=10)
+            challenge = front_end.await_(challenge.challenge_id, timeout_s=CALL_S)
         elif challenge.is_open:
             front_end.cancel(challenge.challenge_id)
         self.last_reason = challenge.reason
@@ -271,6 +282,9 @@ class PhoneNumber(Challenged):
     def needs_at(self, application: str) -> Needs:
         return [super().needs_at(application), CALLS_ARE_ALLOWED]
 
+    def is_private(self, history: History) -> bool:
+        return False  # only one connector has the lease
+
     def attempt(self, history: History, application: str) -> bool:
         with lease(history, "voice") as self.held:
             return super().attempt(history, application)
@@ -335,6 +349,9 @@ class Pin(Factor):
     def __init__(self, digits: str, holder: User) -> None:
         super().__init__(f"PIN {digits}", holder)
         self.digits = digits
+
+    def is_private(self, history: History) -> bool:
+        return False  # it changes a setting
 
     def attempt(self, history: History, application: str) -> bool | None:
         if not (token := find_working_token(history, self.holder)):

@@ -2,8 +2,9 @@
 
 import itertools
 import time
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from random import Random
@@ -11,9 +12,12 @@ from random import Random
 from tests.admission.model import Model, Needs, gates_in
 from tests.admission.profiles import STAFF
 from tests.admission.site import Site
+from tests.admission.situations import Situation, find_in_restore
 from tests.admission.users import User
+from tests.support.end_to_end.running import WAIT_S
 
-SPREADING_S = 30  # how long agents may take to put a change into effect
+SPREADING_S = WAIT_S  # how long agents may take to put a change into effect
+USERS_AT_ONCE = 16
 
 
 class NothingToDraw(Exception):
@@ -54,6 +58,10 @@ class Credential:
     def needs_at(self, application: str) -> Needs:
         return [*self.gates, self.holder.needs_at(application, self.method)] if self.holder else self.gates
 
+    def is_private(self, history: History) -> bool:
+        """Whether an attempt concerns only its holder, so that other users can be tried at the same time."""
+        return False
+
     def attempt(self, history: History, application: str) -> bool | None:
         """Try to get in. Returns None if it can't be tried now, as when an app's code is used."""
         raise NotImplementedError
@@ -83,6 +91,10 @@ class History:
         self.violations: list[str] = []
         self.attempts: Counter[tuple[str, bool]] = Counter()
         self.issued_at: dict[Credential, int] = {}
+        self.recoveries: list[int] = []  # the number of changes before each
+        self.situations: Counter[Situation] = Counter()
+        self.lost_incarnation = ""  # the one that was in use when the site was last lost
+        self.open_copies: set[str] = set()  # the incarnations of copies, until a recovery is told to ignore them
         self.directory = None  # see `draws.directory`
         self._checked = 0
         self._numbers = itertools.count(1)
@@ -140,7 +152,20 @@ class History:
     def record_recovery(self, text: str, point: int | None = None, keeps_codes: bool = False, **more) -> None:
         ended = [each for each in self.credentials if each.ends_with_recovery]
         invalidated = [each.is_valid for each in ended if not (keeps_codes and each.method)]
-        self.model.record_recovery(text, len(self.model.changes) if point is None else point, invalidated, **more)
+        point = len(self.model.changes) if point is None else point
+        self.situations.update(find_in_restore(self.model, point, self.recoveries, self._list_gates_of_users()))
+        self.recoveries.append(len(self.model.changes))
+        self.model.record_recovery(text, point, invalidated, **more)
+        for user in self.users:
+            user.refusals_left = 0  # the restored data may count refusals that were unlocked later
+
+    def _list_gates_of_users(self) -> dict[str, set[str]]:
+        """The gates of each user and their credentials, by the gate that says that the user exists."""
+        gates = {user.exists: set(user.is_active) for user in self.users}
+        for credential in self.credentials:
+            if credential.holder in self.users:
+                gates[credential.holder.exists].update(credential.gates)
+        return gates
 
     def check_changed(self) -> None:
         """Try the credentials that the changes since the last check concern."""
@@ -149,9 +174,25 @@ class History:
         self.check(lambda each: any(gate in changed for gate in gates_in([*map(each.needs_at, each.applications)])))
 
     def check(self, is_chosen: Callable[[Credential], bool] = lambda _: True, *, is_last: bool = False) -> None:
-        """Try credentials. The last check also waits for the apps, and uses up what is scarce."""
-        for credential in [*filter(is_chosen, self.credentials)]:
-            if problem := self._find_violation(credential, is_last):
+        """Try credentials. The last check also waits for the apps, and uses up what is scarce.
+
+        Different users are tried at the same time, since nodes spend much less on calls that they commit together.
+        """
+        by_name: dict[str, list[Credential]] = defaultdict(list)  # a new user may have the name of a deleted one
+        shared = []
+        for credential in filter(is_chosen, self.credentials):
+            if credential.is_private(self):
+                by_name[credential.holder.name].append(credential)
+            else:
+                shared.append(credential)
+
+        def try_in_turn(credentials: list[Credential]) -> list:
+            return [(each, self._find_violation(each, is_last)) for each in credentials]
+
+        with ThreadPoolExecutor(USERS_AT_ONCE) as pool:
+            results = [*itertools.chain.from_iterable(pool.map(try_in_turn, by_name.values()))]
+        for credential, problem in results + try_in_turn(shared):
+            if problem:
                 self.report(credential, *problem)
 
     def _find_violation(self, credential: Credential, is_last: bool) -> tuple[str, str] | None:

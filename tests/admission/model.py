@@ -84,7 +84,7 @@ class Model:
         self, text: str, point: int, invalidated: Iterable[str], is_undone: Callable[[Change], bool] = lambda _: False
     ) -> None:
         """`point`: how many changes the restored data has. `invalidated`: the gates that every recovery shuts."""
-        at_point = _replay(self.changes[:point])
+        at_point = self.gates_at(point)
         at_end = at_point | _replay(change for change in self.changes[point:] if not is_undone(change))
         restored = {gate: _recover(at_point.get(gate), at_end.get(gate)) for gate in self.gates}
         restored |= dict.fromkeys(invalidated, Gate.SHUT)
@@ -94,6 +94,9 @@ class Model:
     def note_event(self, text: str) -> None:
         """Note a step of a recovery that must change no gate."""
         self._add(Change("", text, {}, is_recovery=True))
+
+    def gates_at(self, point: int) -> dict[str, Gate]:
+        return _replay(self.changes[:point])
 
     def gates_changed_since(self, point: int) -> set[str]:
         return set(_replay(self.changes[point:]))

@@ -1,20 +1,24 @@
-"""Restores and failovers, as the manual describes them. Each ends with three nodes that serve."""
+"""Restores and failovers, as the manual describes them. Each ends with all nodes serving."""
 
+import json
 import shutil
+from collections.abc import Callable
+from functools import partial
 from pathlib import Path
+from subprocess import CompletedProcess
 
 from tests.admission.crashes import split_machines
 from tests.admission.deck import Deck
-from tests.admission.draws.accounts import EMPLOYEES, LOSS, disable_user, enable_user, sessions_of
+from tests.admission.draws.accounts import LOSS, add_employee, delete_this_user
 from tests.admission.draws.clients import Kit, keep_kit, record_new_kek, renew_kit
 from tests.admission.draws.programs import DELETION
-from tests.admission.draws.tokens import assign_token, unassign_token
+from tests.admission.draws.tokens import give_counter_token, shut_device
 from tests.admission.factors import CounterToken
-from tests.admission.history import History
+from tests.admission.history import History, Point
 from tests.admission.keys import BackupKey
 from tests.admission.model import Change
 from tests.admission.profiles import PRISTINE, STAFF
-from tests.admission.site import OPERATOR, Caller, Machine
+from tests.admission.site import Caller, Machine, output_of
 from tests.admission.users import INTRANET, PROGRAMS
 from tests.support.end_to_end.running import wait_for
 from watchword import WatchwordError
@@ -22,7 +26,10 @@ from watchword import WatchwordError
 
 def lose_the_site(history: History) -> None:
     """The backup folder has every change, but may lack the last sign-ins."""
+    if not any(machine.processes for machine in history.site.machines):
+        return  # it is lost already
     history.site.wait_until_archived()
+    history.lost_incarnation = history.site.name_incarnation()
     history.check(lambda each: isinstance(each, CounterToken))
     history.site.stop(history.site.machines, kill=history.chance.random() < 0.6)
 
@@ -33,19 +40,39 @@ def name_keys(history: History) -> list:
     return [word for file in dict.fromkeys([history.site.kek, *files]) for word in ("--kek", file)]
 
 
+def run_restore(history: History, attempt: Callable[..., CompletedProcess[str]], *, is_copy: bool = False) -> str:
+    """Run a restore, and return its output. It may ask which history was in use, but only once about each copy.
+
+    `attempt` takes further options. A copy's answer is lost with that copy.
+    """
+    done = attempt()
+    question = done.stdout + done.stderr
+    if done.returncode and "--from-incarnation" in question:
+        named = {name for name in history.open_copies if name in question}
+        if not named:
+            history.note_violation("a restore asks for the history, but names no copy that is still in doubt", question)
+        if not is_copy:
+            history.open_copies -= named
+        done = attempt("--from-incarnation", history.lost_incarnation)
+    return output_of(done)
+
+
 def let_rejoin(history: History, machines: list[Machine], *options: str) -> None:
     """Former nodes start. A front end that knows only them must get no answer, until they are fenced and rejoin."""
-    site = history.site
     for machine in machines:
-        machine.start_node()
+        machine.start_node(must_not_serve=True)
     if len(machines) > 1:
         check_silence(history, machines, lambda: all(machine.is_fenced() for machine in machines), "a former node")
     for machine in machines:
         wait_for(machine.is_fenced, f"the fence of {machine.name}")
         machine.stop()
-        site.add_node(machine, "rejoin", "--dir", machine.node, *options)
-        if options:
-            history.model.note_event(f"{machine.name} rejoins with {' '.join(options)}")
+        rejoin(history, machine, *options)
+
+
+def rejoin(history: History, machine: Machine, *options: str) -> None:
+    history.site.add_node(machine, "rejoin", "--dir", machine.node, *options)
+    if options:
+        history.model.note_event(f"{machine.name} rejoins with {' '.join(options)}")
 
 
 def check_silence(history: History, machines: list[Machine], is_over, who: str) -> None:
@@ -78,7 +105,8 @@ def restore(history: History, source: Path | None, *options, keys: list | None =
         source = shutil.copytree(machine.node, site.root / history.new_name("copied-node"), ignore=find_sockets)
     for each in (machine, *replaced):
         each.set_aside()
-    site.run("restore", source, *machine.place, *(keys or name_keys(history)), *options)
+    words = "restore", source, *machine.place, *(keys or name_keys(history)), *options
+    run_restore(history, partial(site.attempt, *words))
     site.kek = Path(keys[-1]) if keys else site.kek
     site.start([machine])
     let_rejoin(history, returning)
@@ -118,7 +146,8 @@ def restore_installed(history: History, kit: Kit, *options: str) -> None:
     for machine in site.machines:
         machine.set_aside()
     first.configure_agent()
-    restored = first.run_as_root("restore", site.share, "--kit", kit.file, *options, typed=f"{kit.passphrase}\n")
+    words = "restore", site.share, "--kit", kit.file, *options
+    restored = json.loads(run_restore(history, partial(first.attempt_as_root, *words, typed=f"{kit.passphrase}\n")))
     history.record_recovery(" ".join(["restores with the kit", *options]))
     if first.kek.read_bytes() != site.kek.read_bytes():
         record_new_kek(history, shutil.copy(first.kek, site.root / f"{history.new_name('kek')}.key"))
@@ -137,8 +166,9 @@ def restore_with_kit(history: History, deck: Deck) -> None:
     restore_installed(history, kit)
 
 
-def restore_earlier(history: History, deck: Deck) -> None:
-    point, keeps_codes = history.chance.choice(history.points[-4:]), history.chance.random() < 0.3
+def restore_earlier(history: History, deck: Deck, point: Point | None = None) -> None:
+    point = point or history.chance.choice(history.points[-4:])
+    keeps_codes = history.chance.random() < 0.3
     options = ["--at", point.time, "--keep-revocations"]
     if keeps_codes:
         options.append("--unsafe-keep-one-time-codes")
@@ -147,9 +177,9 @@ def restore_earlier(history: History, deck: Deck) -> None:
     history.record_recovery(f"restores change {point.changes} {' '.join(options[2:])}", point.changes, keeps_codes)
 
 
-def undo_caller(history: History, deck: Deck) -> None:
+def undo_caller(history: History, deck: Deck, point: Point | None = None) -> None:
     """A reported loss is never a mistake to undo. A program acts for all its users, so only its deletions are."""
-    point = history.chance.choice(history.points[-4:])
+    point = point or history.chance.choice(history.points[-4:])
     later = history.model.changes[point.changes :]
     deleting = sorted({change.caller for change in later if change.kind == DELETION})
     caller = history.chance.choice([*STAFF, *deleting, *deleting])
@@ -168,116 +198,74 @@ def fail_over_to(history: History, machine: Machine, *options: str, point: int |
     history.record_recovery(f"fails over {' '.join(options)}".strip(), point)
 
 
-def fail_over(history: History, deck: Deck, *options: str) -> None:
-    """One machine was behind, and it may be the one that goes on."""
-    behind, _ = split_machines(history)
-    behind.stop(kill=True)
-    deck.play(8, with_all_machines=False)
+def fail_over_at_once(history: History, deck: Deck, *options: str) -> None:
     lose_the_site(history)
     machine, others = split_machines(history)
     fail_over_to(history, machine)
     let_rejoin(history, others, *options)
 
 
+def fail_over(history: History, deck: Deck, *options: str) -> None:
+    """One machine was behind, and it may be the one that goes on."""
+    behind, _ = split_machines(history)
+    behind.stop(kill=True)
+    deck.play(8, with_all_machines=False)
+    fail_over_at_once(history, deck, *options)
+
+
 def fail_over_and_repeat(history: History, deck: Deck) -> None:
     fail_over(history, deck, "--yes")
 
 
-def revert(history: History, deck: Deck, *, stays: bool = False) -> None:
-    """All machines go back to snapshots, but the backup folder doesn't."""
-    site, point, name = history.site, len(history.model.changes), history.new_name("snapshot")
-    site.stop(site.machines, kill=True)
-    for machine in site.machines:
-        shutil.copytree(machine.folder, site.root / name / machine.name, symlinks=True, ignore=find_sockets)
-    site.start(site.machines)
-    site.start_agents()
-    deck.play(10, with_all_machines=False)
-    lose_the_site(history)
-    for machine in site.machines:
-        shutil.rmtree(machine.folder)
-        shutil.copytree(site.root / name / machine.name, machine.folder, symlinks=True)
-        machine.start_node()
-    check_silence(history, site.machines, lambda: False, "a reverted node")
-    machine, others = split_machines(history)
-    site.stop(site.machines)
-    if stays:
-        fail_over_to(history, machine, "--only-this-source", point=point)
+def recover_all_changes(history: History, deck: Deck) -> None:
+    """A single node has no majority to lose, so it is restored."""
+    can_fail_over = len(history.site.machines) > 1 and history.chance.random() < 0.5
+    (fail_over_at_once if can_fail_over else restore_latest)(history, deck)
+
+
+def check_recovery(history: History) -> None:
+    history.site.start_agents()
+    history.check()
+
+
+def restore_past_a_recovery(history: History, deck: Deck) -> None:
+    """The point lies before the last recovery. If the history has no such point, another recovery comes first."""
+
+    def list_points() -> list[Point]:
+        return [point for point in history.points if point.changes <= max(history.recoveries, default=-1)]
+
+    if not list_points():
+        recover_all_changes(history, deck)
+        check_recovery(history)
+        deck.play(6)
+    point = history.chance.choice(list_points()[-4:])
+    history.chance.choice([restore_earlier, restore_earlier, undo_caller])(history, deck, point)
+
+
+def restore_while_deleted(history: History, deck: Deck) -> None:
+    """At the point, two users were deleted. Both were restored later, and then lost their access or a token."""
+    users = [add_employee(history, "staff") for _ in range(2)]
+    tokens = [give_counter_token(history, user) for user in users * 2]
+    history.check_changed()
+    for user in users:
+        delete_this_user(history, user)
+    history.mark_point()
+    for user in users:
+        history.command("user", "restore", user.name, "--yes", opens=[user.exists])
+    history.check_changed()
+    user, token = users[0], tokens[1]
+    if history.chance.random() < 0.5:
+        history.command("user", "disable", user.name, shuts=[user.is_enabled])
     else:
-        fail_over_to(history, machine)
-    let_rejoin(history, others)
-
-
-def revert_and_stay(history: History, deck: Deck) -> None:
-    revert(history, deck, stays=True)
-
-
-def split(history: History, deck: Deck) -> None:
-    """After a failover, the former majority goes on for a while. Its `rejoin` brings what only it has revoked."""
-    site = history.site
-    deck.play_these(disable_user, unassign_token)
-    lose_the_site(history)
-    machine, others = split_machines(history)
-    site.run("failover", "--dir", machine.node, "--yes")
-    history.record_recovery("fails over")
-    site.start(others)
-    user = history.pick(user for user in history.find_users(*EMPLOYEES) if history.holds(user.is_active))
-    site.run("user", "disable", user.name, by=site.copy_profile(PRISTINE, others))
-    site.stop(others)
-    site.start([machine])
-    history.users.remove(user)
-    deck.play_these(enable_user, assign_token)
-    history.users.append(user)
-    let_rejoin(history, others, "--yes")
-    history.model.record(OPERATOR, "rejoin --yes", shuts=[user.is_enabled, *sessions_of(history, user)])
-
-
-def start_copy(history: History) -> Machine:
-    """Restore the site on a spare machine, which writes its own backups to the site's folder."""
-    site = history.site
-    site.spares.append(spare := Machine(site, history.new_name("spare")))
-    site.run("restore", site.share, *spare.place, *name_keys(history), "--operator", OPERATOR)
-    with spare.configuration.open("a") as file:
-        file.write(f'\n[backups]\ndirectory = "{site.share}"\n')
-    site.start([spare])
-    site.wait_until_archived(site.caller(spare.node))
-    return spare
-
-
-def practice_and_fail_over(history: History, deck: Deck) -> None:
-    """An operator deletes users in a practice copy, and throws it away. Later, the live site fails over."""
-    site = history.site
-    site.wait_until_archived()
-    spare = start_copy(history)
-    practice = site.caller(spare.node)
-    for user in history.find_users("staff", "file")[::3]:
-        practice.delete_user(user.name)
-    site.wait_until_archived(practice)
-    spare.stop()
-    shutil.rmtree(spare.node)
-    history.model.note_event("a practice copy deletes users, and is thrown away")
-    deck.play(4)
-    fail_over(history, deck)
-
-
-def abandon_a_restore(history: History, deck: Deck) -> None:
-    """The power returns during a restore, so the spare is switched off. Later, somebody switches it on."""
-    site = history.site
-    lose_the_site(history)
-    spare = start_copy(history)
-    spare.stop()
-    site.start(site.machines)
-    site.start_agents()
-    deck.play(10)
-    site.wait_until_archived()
-    spare.start_node()
-    wait_for(lambda: spare.ask("readyz") is not None, "the spare to start")
-    try:  # nothing must happen, so there is no condition to wait for
-        wait_for(lambda: any(machine.is_fenced() for machine in site.machines), "a fence", within_s=30)
-    except AssertionError:
-        spare.stop()
-        return
-    history.note_violation("an abandoned restore has stopped the site that went on")
-    site.stop([spare, *site.machines])
-    for machine in site.machines:
-        site.attempt("failover", "--lift", "--dir", machine.node, "--yes")
-    site.start(site.machines)
+        history.command("user", "block", user.name, "--reason", "ticket", shuts=[user.is_unblocked])
+    words, gates = history.chance.choice(
+        [
+            (["disable"], [token.is_enabled]),
+            (["delete"], [token.is_kept]),
+            (["delete", "--final"], [token.is_kept, token.is_valid]),
+        ]
+    )
+    shut_device(history, token, "token", *words, token.token_id, gates=gates)
+    history.check_changed()
+    deck.play(2)
+    restore_earlier(history, deck, history.points[-1])

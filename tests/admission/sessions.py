@@ -2,7 +2,7 @@
 
 import secrets
 
-from tests.admission.factors import Factor, Passkey, access_to, find_working_token
+from tests.admission.factors import CounterToken, Factor, Passkey, access_to, find_working_token
 from tests.admission.history import History
 from tests.admission.profiles import PAGES, SERVICES
 from tests.admission.users import INTRANET, WIKI, User
@@ -41,6 +41,9 @@ class PortalSession(Factor):
 
 class ConsoleRole(Factor):
     applications = ("console",)
+
+    def is_private(self, history: History) -> bool:
+        return all(token.is_private(history) for token in history.find(CounterToken, self.holder))
 
     def attempt(self, history: History, application: str) -> bool | None:
         if not (token := find_working_token(history, self.holder)) or not token.attempt(history, INTRANET):

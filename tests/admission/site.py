@@ -1,4 +1,4 @@
-"""A site of three machines on loopback, driven only through the commands and the client library."""
+"""A site of one or three machines on loopback, driven only through the commands and the client library."""
 
 import inspect
 import json
@@ -7,6 +7,7 @@ import re
 import shutil
 import signal
 import subprocess
+import threading
 import time
 from contextlib import suppress
 from pathlib import Path
@@ -23,6 +24,8 @@ from watchword.internal_client import InternalClient
 
 CALL_S = 30
 OPERATOR = "oncall"
+# Several sites share the processors. With this timing, their nodes do less while idle, and keep their leaders.
+RELAXED_RAFT = {"heartbeat_ms": 300, "election_timeout_min_ms": 1500, "election_timeout_max_ms": 3000}
 
 
 class Caller:
@@ -63,7 +66,12 @@ class Machine:
         """The options that say where a new node is."""
         return "--dir", self.node, "--name", self.name, "--address", self.address
 
-    def start_node(self) -> None:
+    def start_node(self, *, must_not_serve: bool = False) -> None:
+        """A node that must not serve has the default timing, so that a slow election can't be what keeps it silent."""
+        document = tomlkit.parse(self.configuration.read_text())
+        if "node" not in self.processes:
+            document["raft"] = {} if must_not_serve else RELAXED_RAFT
+            self.configuration.write_text(tomlkit.dumps(document))
         self._start("node", "serve", "--config", self.configuration)
 
     def start_agent(self) -> None:
@@ -88,12 +96,16 @@ class Machine:
         table.update({option: f"file:{file}" for option, file in files.items()})
         self.configuration.write_text(tomlkit.dumps(document))
 
-    def run_as_root(self, *words, typed: str = ""):
-        """Run a command that needs an installed machine, and return its answer."""
+    def attempt_as_root(self, *words, typed: str = "") -> subprocess.CompletedProcess[str]:
+        """Run a command that needs an installed machine, with --json."""
         launcher = Path(__file__).with_name("installed.py"), self.folder, self.port + 4
-        answer = self.site.answer(*words, launcher=launcher, typed=typed, CREDENTIALS_DIRECTORY=str(self.credentials))
+        variables = {"CREDENTIALS_DIRECTORY": str(self.credentials)}
+        done = self.site.attempt(*words, "--json", launcher=launcher, typed=typed, **variables)
         self.site.note_calls((self.folder / "metrics").read_text())
-        return answer
+        return done
+
+    def run_as_root(self, *words, typed: str = ""):
+        return json.loads(output_of(self.attempt_as_root(*words, typed=typed)))
 
     def _start(self, name, *words) -> None:
         if name not in self.processes:
@@ -143,15 +155,16 @@ class Machine:
 class Site:
     """`root` is an empty folder. `environment` chooses the program, and may make it start faster."""
 
-    def __init__(self, root: Path, environment: dict[str, str]) -> None:
+    def __init__(self, root: Path, environment: dict[str, str], nodes: int = 3) -> None:
         self.root, self.share = root, root / "share"
         self.environment = environment | {"HOME": str(root), "WATCHWORD_KEK_FILE": str(root / "kek.key")}
         self.http = httpx.Client(trust_env=False, timeout=5)
-        self.machines = [Machine(self, f"machine-{number}") for number in (1, 2, 3)]
+        self.machines = [Machine(self, f"machine-{number}") for number in range(1, nodes + 1)]
         self.spares: list[Machine] = []
         self.calls_seen: set[str] = set()
         self.commands_seen: list[list[str]] = []
         self._callers: dict[str, Caller] = {}
+        self._opening = threading.Lock()
 
     def form(self) -> None:
         first, *others = self.machines
@@ -207,18 +220,17 @@ class Site:
         return done
 
     def run(self, *words, **options) -> str:
-        done = self.attempt(*words, **options)
-        assert done.returncode == 0, f"{' '.join(map(str, words))}: {(done.stdout + done.stderr)[-1500:]}"
-        return done.stdout
+        return output_of(self.attempt(*words, **options))
 
     def answer(self, *words, **options):
         return json.loads(self.run(*words, "--json", **options))
 
     def caller(self, name: str = OPERATOR) -> Caller:
         """The client of the profile in this folder. It stays open through crashes and recoveries."""
-        if name not in self._callers:
-            self._callers[name] = Caller(self.root / name)
-        return self._callers[name]
+        with self._opening:
+            if name not in self._callers:
+                self._callers[name] = Caller(self.root / name)
+            return self._callers[name]
 
     def close_callers(self) -> None:
         while self._callers:
@@ -314,6 +326,11 @@ class Site:
         edit(document)
         self.replace_file("site", tomlkit.dumps(document), by, in_editor=in_editor)
 
+    def name_incarnation(self, caller: Caller | None = None) -> str:
+        """The running incarnation, as --from-incarnation takes it."""
+        incarnation = (caller or self.caller()).get_status().incarnation
+        return f"{incarnation.counter}-{incarnation.id[:8]}"
+
     def wait_until_archived(self, caller: Caller | None = None) -> int:
         """Wait until the backup folder has a backup, and all changes so far. Returns the last entry's index."""
         caller = caller or self.caller()
@@ -333,6 +350,12 @@ class Site:
         self.close_callers()
         self.stop(self.machines + self.spares, kill=True)
         self.http.close()
+
+
+def output_of(done: subprocess.CompletedProcess[str]) -> str:
+    """The output of a command that must have succeeded."""
+    assert done.returncode == 0, f"{' '.join(done.args[len(COMMAND) :])}: {(done.stdout + done.stderr)[-1500:]}"
+    return done.stdout
 
 
 def _numbers_in(file: Path) -> list[int]:

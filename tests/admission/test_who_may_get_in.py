@@ -3,16 +3,19 @@
 import pytest
 
 from tests.admission.coverage import find_missing
-from tests.admission.run import DEFAULT_DECK, run_history
+from tests.admission.hands import DECKS, deal
+from tests.admission.results import Plan
+from tests.admission.rounds import run_history
 
 SEED = 1
 
 
 @pytest.mark.long
-@pytest.mark.timeout(2400)
+@pytest.mark.timeout(3600)
 def test_whoever_was_shut_out_stays_out_and_everybody_else_gets_in(tmp_path_factory):
     root = tmp_path_factory.mktemp("site")
-    history = run_history(root, SEED, DEFAULT_DECK, rounds=len(DEFAULT_DECK), changes=10, environment={})
+    plan = Plan(SEED, nodes=3, hand=deal(SEED, DECKS[3], len(DECKS[3])), changes=10)
+    history = run_history(root, plan, environment={})
 
     problems = [*history.violations]
     problems += [f"{name} is neither drawn nor excused in excuses.py" for name in find_missing(history.site)]

@@ -28,6 +28,7 @@ class User:
     label: str
     origin: str
     permanent_id: str = ""  # noted when the user is deleted
+    refusals_left: int = 0  # before the history unlocks the user
 
     def __post_init__(self) -> None:
         self.exists = f"{self.label} exists"

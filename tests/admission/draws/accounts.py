@@ -89,7 +89,10 @@ def unblock_user(history: History) -> None:
 
 @draw(3)
 def delete_user(history: History, origins: tuple[str, ...] = ("staff", "file", "portal")) -> None:
-    user = history.pick(history.find_users(*origins))
+    delete_this_user(history, history.pick(history.find_users(*origins)))
+
+
+def delete_this_user(history: History, user: User) -> None:
     user.permanent_id = history.site.caller().get_permanent_id(user.name)
     history.command("user", "delete", user.name, "--yes", shuts=ends_with_user(history, user))
 
@@ -102,6 +105,15 @@ def restore_user(history: History) -> None:
     if user.origin == "file":  # an import may have added a disabled user with the name
         history.site.attempt("user", "delete", user.name, "--yes")
     history.command("user", "restore", user.name, "--id", user.permanent_id, "--yes", opens=[user.exists])
+
+
+def restore_users_again(history: History) -> None:
+    """Restore the users who were deleted at a recovery point, and restored later. The recovery may have done that."""
+    for user in history.users:
+        if user.permanent_id and history.model.admits(user.exists) is None and history.holds(user.has_name):
+            done = history.site.attempt("user", "restore", user.name, "--id", user.permanent_id, "--yes", by="desk")
+            if done.returncode == 0:
+                history.model.record("desk", f"user restore {user.name}", opens=[user.exists])
 
 
 @draw(prepare=lambda history: delete_user(history, ("staff",)))
