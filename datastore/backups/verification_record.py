@@ -16,7 +16,16 @@ from datastore.datafile import Pause, no_pause
 from datastore.errors import DatastoreError, NotFound
 from datastore.files import Files, read_file, write_file
 
-__all__ = ["SUFFIX", "VerificationRecord", "read_record", "record_path", "remove_record", "sha256_of", "write_record"]
+__all__ = [
+    "SUFFIX",
+    "VerificationRecord",
+    "mark_record",
+    "read_record",
+    "record_path",
+    "remove_record",
+    "sha256_of",
+    "write_record",
+]
 
 SUFFIX: Final = ".verified"
 RECORD_BYTES_MAX: Final = 4096
@@ -50,6 +59,7 @@ class VerificationRecord(msgspec.Struct, frozen=True):
         IncarnationChange, ...
     ] = ()  # those that have led to it, so that pruning needs no key to know them
     keep: tuple[int, int, int, int] | None = None  # the retention of the node that made it: see `KeepNumbers`
+    damaged: bool = False  # a node has found it damaged since
 
 
 def record_path(path: str) -> str:
@@ -77,6 +87,14 @@ def write_record(files: Files, path: str, record: VerificationRecord, unique: st
             files.remove(temporary)
         raise
     files.sync_directory(os.path.dirname(path) or ".")
+
+
+def mark_record(files: Files, path: str, unique: str, *, damaged: bool) -> None:
+    """Note in a backup's record whether it is damaged now. Without a writable record, nothing changes."""
+    record = read_record(files, path)
+    if record is not None and record.damaged != damaged:
+        with contextlib.suppress(DatastoreError):
+            write_record(files, path, msgspec.structs.replace(record, damaged=damaged), unique)
 
 
 def remove_record(files: Files, path: str) -> None:

@@ -153,6 +153,8 @@ class Reports:
             following=address(REPORTS, **chosen, page=found.next_page_token) if found.next_page_token else "",
             table=address(f"{REPORTS}/table", **chosen),
             refusal=problem,
+            drills=_name_cells(columns, rows, staff.clock) if kind == "drills" else [],
+            headings={each: heading(each) for each in columns},
             sections=_sections(found, columns, rows, staff.clock) if kind == "exemptions" and "risk" in columns else {},
         )
 
@@ -193,6 +195,11 @@ async def _readable(
 
 def _filters_in(query: QueryParams) -> dict[str, str]:
     return {name: query[name] for name in SELECTING if name in query}
+
+
+def _name_cells(columns: Sequence[str], rows: Sequence[Sequence[str]], clock: Clock) -> list[dict[str, str]]:
+    """The rows for a page that arranges their cells itself."""
+    return [dict(zip(columns, _format_row(columns, row, clock), strict=True)) for row in rows]
 
 
 def _sections(

@@ -108,3 +108,11 @@ def test_a_drills_event_gives_its_row_the_counts_and_the_cause():
     rows = drills_of(recovery, [*events, event(1, "ok")])
     found = [(each.failed_step, each.problem, each.users, each.recovery_ms) for each in rows]
     assert found == [("verify", "a.backup is damaged", "", 0), ("", "", "7", 1500), ("", "", "", 0)]
+
+
+def test_a_requested_backup_is_not_called_verified_beside_a_damaged_one(said, cluster, monkeypatch):
+    status, _, problems = report(cluster, monkeypatch, "new")
+    status.node.archive.requested_ms = NOW_MS
+    assert "is written and verified" in said()
+    problems.append(warning("backup_damaged", "the backup is damaged"))
+    assert "is written and verified" not in said()

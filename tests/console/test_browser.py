@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
+from unittest.mock import AsyncMock
 from urllib.parse import urlsplit
 
 import pytest
@@ -25,6 +26,7 @@ from tests.support.web.browsing import type_when_focused
 from tests.support.web.in_process import BASE, Web, web
 from watchword import errors
 from watchword.v1 import administration_pb2 as administration
+from watchword.v1.console_pb2 import GetReportResponse
 
 pytestmark = pytest.mark.timeout(300)
 
@@ -146,6 +148,26 @@ def test_the_page_backups_has_no_barrier(desk: Desk, monkeypatch: pytest.MonkeyP
         examine(page, f"console-backups-{case}")
         page.get_by_text("Show as a table").press("Enter")
         look(page, f"console-backups-{case}-table")
+
+
+def test_the_restore_drills_fit_the_page(desk: Desk, monkeypatch: pytest.MonkeyPatch) -> None:
+    backup = "/mnt/backups/watchword/watchword-0c5a7e11-1-20270109T033000Z-00000000000000123456.backup"
+    tested = "stored", "0c5a7e11" * 4, "1", backup, "1200", "1530", "12", str(NOW_MS - 2000), "4.2", "", ""
+    columns = ["at_ms", "result", "by", "source", "cluster_id", "incarnation", "backup", "users", "tokens"]
+    found = GetReportResponse(columns=[*columns, "applications", "recovery_point_ms", "recovery_seconds"])
+    found.columns.extend(["step", "problem"])
+    problem = f"a copy was skipped: {backup} is damaged; check the storage and the keys"
+    found.rows.add(cells=[str(NOW_MS), "failed", "client/root@vpn-1", "stored", *[""] * 8, "verify", problem])
+    found.rows.add(cells=[str(NOW_MS), "passed", "client/root@vpn-2", *tested])
+    monkeypatch.setattr(desk.cluster, "get_report", AsyncMock(return_value=found))
+    with desk.page() as page:
+        page.goto(f"{BASE}/console/reports?kind=drills")
+        look(page, "console-drills")
+        for width in (390, 1280):
+            page.set_viewport_size({"width": width, "height": 800})
+            table = page.locator("main table").bounding_box()
+            assert table["x"] + table["width"] <= width
+        assert all(each in page.inner_text("main") for each in (problem, backup, "1530", "4.2", "verify"))
 
 
 def test_a_time_is_picked_by_mouse_and_by_keyboard(desk: Desk, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -100,6 +100,27 @@ def test_an_auditor_lists_a_past_drill_and_a_damaged_backup_is_reported(cluster,
     assert float(rows[2]["recovery_seconds"]) == pytest.approx(passed["recovery_time_seconds"], abs=0.06)
 
 
+def test_a_drill_fails_on_a_copy_that_has_stopped_and_passes_on_one_that_is_behind(cluster, share, tmp_path):
+    def mirror(name):
+        return shutil.copytree(share, tmp_path / name, ignore=shutil.ignore_patterns("*.tmp", ".*"))
+
+    def drill(*options):
+        return json.loads(command(cluster, "drill", "--json", "--from", *options).stdout)
+
+    behind = mirror("behind")
+    before = set(share.glob("*.archive"))
+    run(cluster, "user", "add", "berta")
+    wait_for(lambda: set(share.glob("*.archive")) - before, "the archive")
+    assert (drill(behind)["ok"], drill(behind, "--stored")["ok"]) == (True, True)
+
+    configure(cluster, "schedule_s = 10\n")
+    wait_for(lambda: len([*share.glob("*.verified")]) > 1, "the next backup")
+    wait_for(
+        lambda: "this copy of the backups has stopped" in drill(behind, "--stored").get("message", ""), "a failure"
+    )
+    assert "drill_failed" not in problems_of(cluster)
+
+
 def test_a_plain_prune_keeps_24_monthly_backups(cluster, share):
     (newest,) = share.glob("*.backup")
     name = parse_backup_name(newest.name)

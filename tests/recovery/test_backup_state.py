@@ -2,6 +2,7 @@
 
 import os
 import random
+from pathlib import Path
 
 import pytest
 from msgspec.structs import replace
@@ -12,10 +13,16 @@ from cluster.node.errors import DataRefusedError
 from cluster.node.storage.state_file import write_snapshot
 from cluster.state.core.copy_on_write import PIECES_MIN, RECORDS_PER_PIECE, CopyOnWriteDict
 from cluster.state.members.records import MEMBERS
+from cluster.state.site.commands import RecordDrill
 from cluster.state.snapshot_check import find_defect
 from cluster.state.users.records import GROUP_METHODS, USERS
 from datastore.backups.files import BackupFiles
+from datastore.backups.names import parse_backup_name
 from tests.recovery.aging_site import AgingSite
+from tools.backup.listing import list_backups
+from tools.output import Output
+from tools.restore.preparation import Purpose, prepare
+from tools.restore.request import RestoreRequest
 from watchword.problems import listed, of_cluster
 from watchword.v1.cluster_pb2 import GetStatusResponse, NodeStatus
 
@@ -105,3 +112,37 @@ def test_a_silently_damaged_backup_is_one_problem_until_it_is_gone(site, at):
     damaged.unlink()
     site.look()
     assert damaged_ids(site) == []
+
+
+@pytest.mark.parametrize("manual_backups", [0, 1, 2])
+def test_the_backups_that_have_failed_a_drill_are_marked_and_replaced(site, manual_backups):
+    def list_marked():
+        listed_backups = list_backups(BackupFiles(), site.share)
+        return {Path(each.path) for each in listed_backups if each.damaged and not each.verification_method}
+
+    def drill():
+        return prepare(RestoreRequest(site.share, site.kits[0][1]), Purpose.DRILL, Output(), site.now_ms).failures
+
+    for _ in range(4):
+        site.wait(HOUR_S)
+        site.look()
+    manual = {site.back_up() for _ in range(manual_backups)}
+    site.look()
+    before = set(site.files(".backup"))
+    damaged = manual or {max(before, key=lambda each: parse_backup_name(each.name).index)}
+    for each in damaged:
+        flip(each, -40)
+    assert drill()
+    site.commit(RecordDrill("verify", 0))
+    site.look()
+    assert set(damaged_ids(site)) == {each.name for each in damaged}
+    assert list_marked() == damaged
+    assert not drill()
+    site.look()
+    assert len(set(site.files(".backup")) - before) == 1
+
+    for each in damaged:
+        flip(each, -40)
+        each.touch()
+    site.look()
+    assert (damaged_ids(site), list_marked()) == ([], set())

@@ -7,6 +7,7 @@ import shutil
 import pytest
 
 from cluster.node.errors import DataRefusedError
+from cluster.node.histories.choosing import HistorySelector
 from cluster.node.restore.folder_check import check_directory
 from cluster.node.storage.replay import Until
 from cluster.state.restored_state import Options
@@ -67,12 +68,15 @@ def test_other_files_fail_nothing(site):
     assert is_verified(site)
 
 
-def test_an_old_recovery_point_fails_a_rehearsal_unless_it_was_asked_for(site):
+def test_an_old_recovery_point_fails_a_rehearsal_and_a_drill_unless_it_was_asked_for(site):
     site.clock.seconds += 2 * HOUR - 10
     assert not prepared(site, Purpose.REHEARSAL).failures
     site.clock.seconds += 10
     assert "2 h old" in "".join(prepared(site, Purpose.REHEARSAL).failures)
-    assert "2 h old" in "".join(prepared(site, Purpose.DRILL).warnings)
+    assert "2 h old" in "".join(prepared(site, Purpose.DRILL).failures)
+    running = RecoveryTarget(choice=HistorySelector(site.identity.name, is_running=True))
+    stored = prepare(RestoreRequest(site.share, site.kits[0][1], running), Purpose.DRILL, Output(), site.now_ms)
+    assert ("2 h old" in "".join(stored.warnings), stored.failures) == (True, ()), "this drill asks the nodes"
     assert not prepared(site, Purpose.REHEARSAL, stamp_ms=site.now_ms - 10_000).failures
     assert not prepared(site, Purpose.REHEARSAL, site.files(".backup")[0]).failures
     assert is_verified(site)

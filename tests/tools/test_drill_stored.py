@@ -82,3 +82,12 @@ def test_backups_have_stopped_if_they_are_behind_and_old_although_a_node_has_run
     status = GetStatusResponse(node=NodeStatus(applied_index=applied, archive=archive), wall_ms=age_h * HOUR_MS)
     with pytest.raises(RestoreDiffers, match="have stopped") if fails else nullcontext():
         check_not_stopped(StoredCopies(Path(), Incarnation(), statuses=[status]), Position(9, 1, 0, b""))
+
+
+@pytest.mark.parametrize(("backup_h", "fails"), [(1, True), (99, False)])
+def test_a_restart_of_the_nodes_does_not_excuse_a_copy_that_lacks_an_old_backup(backup_h, fails):
+    archive = ArchiveStatus(schedule_ms=HOUR_MS, running_ms=1000, restorable={"backups_ms": [0, backup_h * HOUR_MS]})
+    status = GetStatusResponse(node=NodeStatus(applied_index=20, archive=archive), wall_ms=100 * HOUR_MS)
+    stored = StoredCopies(Path(), Incarnation(), statuses=[status], is_copy=True)
+    with pytest.raises(RestoreDiffers, match="this copy of the backups has stopped") if fails else nullcontext():
+        check_not_stopped(stored, Position(9, 1, 0, b""))

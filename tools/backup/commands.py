@@ -160,10 +160,11 @@ def list_(session: Session, directory: FolderArgument = None) -> ExitCode:
     """List the backups in a directory, newest first.
 
     VERIFIED is "opened" if the backup was decrypted and all records were read, "compared" if it was compared with the
-    node's checksum, and "made" if only the node that created it has verified it. No key is needed.
+    node's checksum, and "made" if only the node that created it has verified it. It is "damaged" if a node has
+    found that since. No key is needed.
 
     With --json: {"directory", "backups": [{"file", "cluster_id", "incarnation", "index", "created", "age_seconds",
-    "size_bytes", "verified", "verified_ms"}], "archives": what `watchword archive list` answers}
+    "size_bytes", "verified", "verified_ms", "damaged"}], "archives": what `watchword archive list` answers}
     """
     from tools.backup.archives import list_incarnations, print_archives
     from tools.backup.listing import list_backups
@@ -200,7 +201,7 @@ def _describe_verification(backup: ListedBackup, now_ms: int) -> str:
     from tools.times import duration, moment
 
     if not backup.verification_method:
-        return ""
+        return "damaged" if backup.damaged else ""
     at_ms = backup.verified_ms or 0
     when = f"{duration(max(0, now_ms - at_ms))} ago" if is_terminal() else moment(at_ms)
     return f"{backup.verification_method} {when}"

@@ -42,6 +42,7 @@ class ListedBackup:
     has_automatic_name: bool  # named by `backup create`, which does so only after verification
     record: VerificationRecord | None
     changed: bool = False  # the size differs from that of the verified file
+    damaged: bool = False  # a node has found that
 
     @property
     def sort_key(self) -> tuple[int, int, int]:
@@ -53,7 +54,7 @@ class ListedBackup:
         """How it was verified: `opened`, `compared`, `made` (known only from its name), or None."""
         if self.record is not None:
             return "opened" if self.record.opened else "compared"
-        return "made" if self.has_automatic_name and not self.changed else None
+        return "made" if self.has_automatic_name and not (self.changed or self.damaged) else None
 
     @property
     def verified_ms(self) -> int | None:
@@ -72,6 +73,7 @@ class ListedBackup:
             "size_bytes": self.size_bytes,
             "verified": self.verification_method,
             "verified_ms": self.verified_ms,
+            "damaged": self.damaged,
         }
 
 
@@ -96,8 +98,11 @@ def _describe_backup(files: Files, path: Path) -> ListedBackup | None:
     record = read_record(files, str(path))
     changed = record is not None and record.size_bytes != stamp.size_bytes
     made_ms = name.created_ms if name is not None else stamp.modified_ns // 1_000_000
-    valid_record = None if changed else record
-    return ListedBackup(str(path), identity, index, stamp.size_bytes, made_ms, name is not None, valid_record, changed)
+    damaged = record is not None and record.damaged
+    valid_record = None if changed or damaged else record
+    return ListedBackup(
+        str(path), identity, index, stamp.size_bytes, made_ms, name is not None, valid_record, changed, damaged
+    )
 
 
 @dataclass(frozen=True, slots=True)

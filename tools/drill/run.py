@@ -218,13 +218,12 @@ class Drill:
             return folder, await stored_copies.is_other_folder(arguments.source, folders), statuses
 
         folder, is_copy, statuses = run_interruptibly(ask())
-        responsible = () if is_copy else statuses  # the nodes that must keep these copies current
-        if folder is None or (is_copy and arguments.keys.kit):  # such copies need not have the latest entries
-            return stored_copies.StoredCopies(folder, statuses[0].incarnation, statuses=responsible)
+        if folder is None or is_copy:  # such copies need not have the latest entries
+            return stored_copies.StoredCopies(folder, statuses[0].incarnation, statuses=statuses, is_copy=is_copy)
         stored = stored_copies.find_stored_copies(folder, statuses)
         if not stored.is_shared:
             output.note(f"warning: {folder} would not survive its machine; --kit tests the off-site copies")
-        return replace(stored, statuses=responsible)
+        return replace(stored, statuses=statuses)
 
     async def _take_backup(self) -> dict[str, Any]:
         keys = self._arguments.keys.opening

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+from cluster.node.backup.inventory import NAME_PRECISION_MS
 from cluster.node.backup.mounts import read_mounts
 from cluster.node.backup.sharing import FolderKind, has_mark
 from cluster.node.errors import DataRefusedError, DirectoryError
@@ -26,6 +27,7 @@ from watchword.internal_client import InternalClient
 from watchword.v1.cluster_pb2 import GetStatusResponse, Incarnation
 
 UPLOAD_MS_MAX: Final = 120_000  # off-site copies lag behind the folder, however short the backup interval is
+_CHECK_THE_COPYING: Final = "check the program that copies the backup folder, and see `watchword status`"
 _MAKE_A_BACKUP: Final = (
     "check the storage, move the damaged files out of the folder, run `watchword backup create`, and repeat the drill"
 )
@@ -35,7 +37,7 @@ _MAKE_A_BACKUP: Final = (
 class StoredCopies:
     """The copies in a folder, or off site if that is None. A restore must give this incarnation and reach `index`.
 
-    `statuses` are those of the nodes that should keep these copies current. Any other folder has none.
+    `statuses` are those of the running nodes. `is_copy`: the folder is not the site's, so another program fills it.
     """
 
     folder: Path | None
@@ -43,6 +45,7 @@ class StoredCopies:
     index: int = 0
     is_shared: bool = True
     statuses: Collection[GetStatusResponse] = ()
+    is_copy: bool = False
 
 
 def choose_running_history(incarnation: Incarnation) -> HistorySelector:
@@ -83,17 +86,24 @@ def find_stored_copies(given: Path, statuses: Collection[GetStatusResponse]) -> 
 
 
 def check_not_stopped(stored: StoredCopies, position: Position) -> None:
-    """Raises RestoreDiffers if a node is ahead of the copies, and has had two backup intervals to store that."""
+    """Raises RestoreDiffers if the copies lack what a node has had for two backup intervals.
+
+    A node that has just started is excused, since the site may have been off, unless its folder has such a backup.
+    """
     for status in stored.statuses:
         archive = status.node.archive
         age_ms = status.wall_ms - position.stamp_ms
         limit_ms = max(SCHEDULES_MAX * archive.schedule_ms, 0 if stored.folder else UPLOAD_MS_MAX)
         is_current = position.index >= (archive.archived_index if archive.idle else status.node.applied_index)
-        if not is_current and min(age_ms, archive.running_ms) > limit_ms:
+        lacks_backup = any(
+            position.stamp_ms + NAME_PRECISION_MS < at_ms < status.wall_ms - limit_ms
+            for at_ms in archive.restorable.backups_ms
+        )
+        if not is_current and age_ms > limit_ms and (archive.running_ms > limit_ms or lacks_backup):
+            what = "this copy of the backups has" if stored.is_copy else "the backups have"
             raise RestoreDiffers(
-                f"the backups have stopped: the recovery point is {duration(age_ms)} old, and {status.node.id} has"
-                " later changes",
-                advice="`watchword status` shows the cause",
+                f"{what} stopped: the recovery point is {duration(age_ms)} old, and {status.node.id} has later changes",
+                advice=_CHECK_THE_COPYING if stored.is_copy else "`watchword status` shows the cause",
             )
 
 

@@ -141,7 +141,8 @@ def _judge_findings(
         warnings.append("--at is in the future, so nothing is taken back; is its time zone right? Z means UTC")
     faults = [*describe_damage(recovered)]
     was_off = recovered.has_next_entry or (recovered.kind == NODE and bool(recovered.entries_left_out))
-    is_excused = was_off or purpose is Purpose.DRILL  # a drill asks the nodes whether the backups have stopped
+    # A drill of the running cluster's copies asks its nodes whether these have stopped.
+    is_excused = was_off or (purpose is Purpose.DRILL and request.wanted.choice.is_running)
     about_age = _warn_of_old_recovery_point(recovered, request.wanted, now_ms, was_off=was_off)
     if is_excused:
         warnings += about_age

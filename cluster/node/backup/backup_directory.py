@@ -41,6 +41,7 @@ from datastore.backups.verification_record import (
     TAKEOVERS_MAX,
     IncarnationChange,
     VerificationRecord,
+    mark_record,
     read_record,
     sha256_of,
     write_record,
@@ -381,7 +382,13 @@ class BackupDirectory:
 
     def make_inventory(self, pause: Pause) -> Inventory:
         """An inventory for one thread. It doesn't read the files again that another one has checked."""
-        return Inventory(self._files, self.path, self._identity.cluster_id, self._keys, pause, self._verdicts)
+
+        def mark(path: str, is_intact: bool) -> None:
+            mark_record(
+                self._files, path, f"{self.member_id}-{self._random(UNIQUE_BYTES).hex()}", damaged=not is_intact
+            )
+
+        return Inventory(self._files, self.path, self._identity.cluster_id, self._keys, pause, self._verdicts, mark)
 
     def prune(self, keep: KeepNumbers, facts: NodeFacts, is_allowed: Callable[[], bool]) -> PruningResult:
         """Delete the files that the retention doesn't keep. `is_allowed` is asked twice, since planning takes time."""

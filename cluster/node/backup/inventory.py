@@ -54,7 +54,10 @@ def list_lineage(state: State) -> set[str]:
 
 
 class Inventory:
-    """Checks one cluster's files in a folder. Each thread needs its own, but they can share their `verdicts`."""
+    """Checks one cluster's files in a folder. Each thread needs its own, but they can share their `verdicts`.
+
+    `on_backup_read` gets the path of each backup that was read, and whether that is intact.
+    """
 
     def __init__(
         self,
@@ -64,6 +67,7 @@ class Inventory:
         keys: Callable[[], KeyUnwrapper],
         pause: Pause = no_pause,
         verdicts: FileCache[IntactFile | None] | None = None,
+        on_backup_read: Callable[[str, bool], None] = lambda _path, _is_intact: None,
     ) -> None:
         self.files = files
         self.path = path
@@ -71,6 +75,7 @@ class Inventory:
         self._keys = keys
         self._pause = pause
         self._verdicts = verdicts or FileCache[IntactFile | None](files)
+        self._on_backup_read = on_backup_read
         self._ends = FileCache[int | None](files)
 
     @reads_again_if_stale
@@ -136,6 +141,7 @@ class Inventory:
 
     def _check_backup(self, incarnation_files: IncarnationFiles, backup: BackupFile, at_ms: int) -> IntactFile | None:
         header, is_checked = self.check(backup.path)
+        self._on_backup_read(backup.path, header is not None)
         if header is None:
             return None
         with suppress(*UNREADABLE):  # its writer's clock may have been behind the leader's

@@ -4,7 +4,8 @@ A loss counts once two inventories in a row have found it. In between, the archi
 journal, and a share that was unmounted is recognized as such. The same holds for a damaged backup.
 
 A file is read when it is new or has changed, but a failing disk changes no date. So with each new backup, one of the
-older ones is read again, in turn.
+older ones is read again, in turn. After a failed drill, the backups are read again in the order in which a restore
+tries them, until one is intact.
 """
 
 import math
@@ -30,7 +31,7 @@ from cluster.state.core.store import SINGLE
 from cluster.state.members.backup_folders import PATH_CHARACTERS_MAX, SPANS_MAX, accepted_ms, folders_of
 from cluster.state.members.commands import ReportBackupFolder
 from cluster.state.members.records import BackupFolder, Span
-from cluster.state.site.records import KIT
+from cluster.state.site.records import KIT, LAST_DRILL
 from datastore.backups.retention import DatedBackup, KeepNumbers, horizon_ms
 from datastore.errors import NotFound, UnusableKey
 from datastore.recipients import parse_recipient
@@ -94,6 +95,9 @@ class PeriodWatch:
         self._has_new_loss = False  # confirmed, and not yet recorded by the cluster
         self._backup_paths: Sequence[str] = ()  # the intact ones, sorted
         self._read_again = ""  # the one that was last read again
+        self._latest_path = ""  # the intact one that a restore tries first
+        self._begun_drill_ms = 0  # the failed drill that the last inventory has looked into
+        self._answered_drill_ms = 0  # the last failed drill after which a backup was found intact
         self._seem_damaged: frozenset[str] = frozenset()
         self.damaged_backups: Sequence[str] = ()  # their names, the newest first
 
@@ -105,9 +109,15 @@ class PeriodWatch:
             self._is_suspicious = False
             return
         has_new_backup = newest != self._newest and not self._is_suspicious
-        if self._work.busy or not (self._monotonic() >= self._next_at or has_new_backup):
+        failed_ms = self._find_unanswered_drill_ms()
+        is_doubted = failed_ms > self._begun_drill_ms
+        if self._work.busy or not (self._monotonic() >= self._next_at or has_new_backup or is_doubted):
             return
-        again = self._choose_backup_to_read_again() if newest != self._newest else ""
+        if failed_ms:
+            again = self._latest_path
+        else:
+            again = self._choose_backup_to_read_again() if newest != self._newest else ""
+        self._begun_drill_ms = failed_ms
         self._newest = newest
         lineage = list_lineage(self._applied.state)
         key_ids = self._list_present_key_ids()
@@ -116,7 +126,17 @@ class PeriodWatch:
             checked = self._inventory.check_files(lineage, again)
             return checked, periods.opens_from_ms(checked.intact, key_ids)
 
-        self._work.begin(take_inventory, lambda result: self._on_inventory(*result), self._on_failure)
+        def on_result(result: tuple[CheckedFiles, int | None]) -> None:
+            self._on_inventory(*result)
+            if failed_ms and again not in result[0].damaged_backups:
+                self._answered_drill_ms = failed_ms
+
+        self._work.begin(take_inventory, on_result, self._on_failure)
+
+    def _find_unanswered_drill_ms(self) -> int:
+        """The time of the last drill if it has failed, and no backup was found intact since; otherwise 0."""
+        drill = self._applied.state.read(LAST_DRILL, SINGLE)
+        return drill.at_ms if drill and drill.failed_step and drill.at_ms != self._answered_drill_ms else 0
 
     def _choose_backup_to_read_again(self) -> str:
         later = (path for path in self._backup_paths if path > self._read_again)
@@ -124,7 +144,10 @@ class PeriodWatch:
         return self._read_again
 
     def _note_damaged_backups(self, checked: CheckedFiles) -> None:
-        self._backup_paths = sorted(each.path for each in checked.intact if each.backup_ms)
+        backups = [each for each in checked.intact if each.backup_ms]
+        self._backup_paths = sorted(each.path for each in backups)
+        latest = max(backups, key=lambda each: (each.incarnation, each.last_index, each.backup_ms), default=None)
+        self._latest_path = latest.path if latest else ""
         confirmed = checked.damaged_backups & self._seem_damaged
         if confirmed != checked.damaged_backups:
             self._next_at = self._monotonic() + CONFIRM_S

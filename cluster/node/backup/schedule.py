@@ -26,7 +26,8 @@ This time the backup is needed: it is written even without the lease, but only t
 """
 
 import math
-from collections.abc import Callable, Collection, Sequence
+import os
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import Final, Protocol
@@ -50,6 +51,7 @@ from cluster.state.core.store import SINGLE
 from cluster.state.members.backup_folders import folders_of, open_losses
 from cluster.state.members.origins import origins_of
 from cluster.state.members.records import BACKUP_REQUEST, BackupRequest, Span
+from datastore.backups.names import parse_backup_name
 from datastore.backups.retention import DatedBackup, KeepNumbers
 from datastore.backups.verification_record import IncarnationChange
 from datastore.errors import DatastoreError
@@ -314,7 +316,19 @@ class BackupSchedule:
         due_ms = seen.scheduled.created_ms + 1000 * self._every_s
         if request := self._find_open_request(seen):
             due_ms = min(due_ms, request.at_ms)
+        due_ms = min([due_ms, *self._list_unreplaced_damage_ms(seen)])
         return (due_ms - at_ms) / 1000 + grace_s
+
+    def _list_unreplaced_damage_ms(self, seen: DirectoryContents) -> Iterator[int]:
+        """The dates of the damaged backups that no intact one follows, so that a restore would try them first."""
+        state = self._source.state
+        newest_index = seen.newest.index if seen.newest else 0
+        for path in self._directory.damaged:
+            name = parse_backup_name(os.path.basename(path))
+            if name is None or name.incarnation_counter != state.identity.incarnation_counter:
+                continue
+            if newest_index <= name.index <= state.position.index:
+                yield name.created_ms
 
     def _find_open_request(self, seen: DirectoryContents) -> BackupRequest | None:
         """The cluster's request for a backup, if the newest backup is from before it."""
