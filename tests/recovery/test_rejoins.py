@@ -176,3 +176,17 @@ def test_a_terminal_chooses_by_caller_even_after_another_failover(site, monkeypa
     monkeypatch.setattr(offer_question, "is_interactive", lambda: True)
     monkeypatch.setattr(offer_question, "ask_to_confirm", lambda question, **_: "script" not in question)
     assert site.compare() == [("disable_user", "ben")]
+
+
+@pytest.mark.parametrize("how", ["restore", "failover"])
+def test_yes_leaves_many_revocations_that_a_restore_may_have_undone_unread(site, how):
+    names = [f"many-{number}" for number in range(11)]
+    for name in names:
+        site.commit(AddUser(name))
+    site.mark()
+    for name in names:
+        site.commit(DeleteUser(name), SCRIPT)
+    site.keep_node()
+    site.recover(how)
+    assert len(site.compare("--yes")) == {"restore": 0, "failover": 11}[how]
+    assert ("--yes repeats none" in site.said.err) == (how == "restore")

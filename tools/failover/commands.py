@@ -119,6 +119,8 @@ async def rejoin(
     read, or that the new cluster has changed since. Other changes, such as rules, a PIN or a setting, are listed for
     you to make by hand. With --dir, an operator's profile takes the place of HOST and CODE.
 
+    If a restore has gone back to before more than 10 of them without reading them, --yes repeats none of those.
+
     With --json: {"name", "config", "kept", "compared_until", "revocations": [{"kind", "subject", "text", "offered",
     "repeated", "file"}]}
     """

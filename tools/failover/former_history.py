@@ -8,6 +8,7 @@ from cluster.node.histories.choosing import HistorySelector
 from cluster.node.histories.history import History
 from cluster.node.histories.line import find_last_read
 from cluster.node.restore.history_replay import HistoryReplay, join_parts, list_node_history
+from cluster.node.restore.revocations.choice import UNREVIEWED_MAX
 from cluster.node.restore.revocations.comparison import Comparison
 from cluster.node.restore.revocations.offers import Finding, OtherHistory
 from cluster.state.apply import State
@@ -22,7 +23,8 @@ class FormerHistory(NamedTuple):
     """What a former node has after `fork_ms`, the time of the last entry that a recovery has taken over or read.
 
     `entries` are the index and the time of each entry in its journal. Unless it `is_complete`, the first ones after the
-    fork are gone, and what they have changed is only among the `changes`.
+    fork are gone, and what they have changed is only among the `changes`. `restored_ms` is when a restore has
+    replaced the node; it is 0 after a failover.
     """
 
     findings: list[Finding]
@@ -30,6 +32,13 @@ class FormerHistory(NamedTuple):
     fork_ms: int
     entries: Collection[tuple[int, int | None]]
     is_complete: bool
+    restored_ms: int = 0
+
+    def list_doubtful(self) -> list[Finding]:
+        """The many revocations from before a restore that couldn't read them. They may be what it was meant to undo."""
+        earlier = [each for each in self.findings if each.offer and each.made_ms <= self.restored_ms]
+        subjects = {each.revocation.user or each.revocation.subject for each in earlier}
+        return earlier if len(subjects) > UNREVIEWED_MAX else []
 
 
 def read_former_history(directory: Path, keys: OpeningKeys, old: State, site: State, now_ms: int) -> FormerHistory:
@@ -52,8 +61,11 @@ def read_former_history(directory: Path, keys: OpeningKeys, old: State, site: St
     last = replay.replay_to_end(start, other.follow)
     findings = other.conclude(last.state) if last else []
 
-    origin = present.origin_after(former) or former.origin
+    replaced_by = present.origin_after(former)
+    origin = replaced_by or former.origin
     fork_ms = fork.position.stamp_ms if fork else origin.last_ms if origin else 0
     changes = list_undone(old, site, fork, fork_ms, [finding.revocation for finding in findings])
     entries = {(point.index, point.stamp_ms) for piece in former.pieces for point in piece.points}
-    return FormerHistory(findings, [each for each in changes if not each.targets], fork_ms, entries, fork is not None)
+    other_changes = [each for each in changes if not each.targets]
+    restored_ms = replaced_by.at_ms if replaced_by and not replaced_by.is_failover else 0
+    return FormerHistory(findings, other_changes, fork_ms, entries, fork is not None, restored_ms)

@@ -227,7 +227,13 @@ async def _offer_revocations(
         others = [_make_row(change.kind, change.subject, change.text, old, kept) for change in former.changes]
     if not output.as_json:
         output.answer({}, *_list_differences([*rows, *others]), *_describe_limits(recovered, former))
-    accepted = set(calls if repeat else ask_about_offers([*calls], output))
+    doubtful = former.list_doubtful()
+    if doubtful:
+        output.note(
+            f"warning: the restore has gone back to before {len(doubtful)} of these, perhaps to undo them, so --yes"
+            " repeats none of those. To choose by caller, run `watchword rejoin --compare` at a terminal."
+        )
+    accepted = calls.keys() - doubtful if repeat else set(ask_about_offers([*calls], output))
     for finding, row in zip(former.findings, rows, strict=True):
         if finding in accepted:
             row["repeated"] = await _try_call(calls[finding], client, row["text"], output)

@@ -15,6 +15,7 @@ from cluster.state.apply import State
 from cluster.state.clients.records import ROLES
 from cluster.state.core.context import Reads
 from cluster.state.core.parts import content_of
+from cluster.state.core.store import TABLES
 from cluster.state.members import reads as member_reads
 from cluster.state.site.records import SECRETS
 from cluster.state.staff.records import STAFF
@@ -103,6 +104,9 @@ def _list_decided(events: Iterable[AuditEvent]) -> set[tuple[Kind, str]]:
 def _plan_call(offer: Revocation, site: State, fork_ms: int, now_ms: int) -> Call | None:
     """The call that makes an offer's change. None if there is none, or if the site has its own subject of this name."""
     wanted = try_revocations(site, [offer])
+    written = ((TABLES[name], key) for name, key in wanted.writes)
+    if all(wanted.read_packed(*place) == site.read_packed(*place) for place in written):
+        return None  # as for a deleted user who is disabled already
     return _plan_for_user(offer, site, wanted, now_ms) or _plan_for_credential(offer, site, wanted, fork_ms)
 
 

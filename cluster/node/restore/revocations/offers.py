@@ -42,6 +42,7 @@ class Finding:
 
     revocation: Revocation
     offer: Revocation | None
+    made_ms: int
 
 
 class OtherHistory:
@@ -65,7 +66,8 @@ class OtherHistory:
     def conclude(self, last: State, *, is_proven: bool = True) -> list[Finding]:
         made = (each for each in self._ledger.conclude(last) if not each.lifted_by and not each.is_routine)
         revocations = (replace(each, is_proven=is_proven) for each in made)
-        return [Finding(each, None if self._ledger.is_inherited(each) else _as_offer(each)) for each in revocations]
+        offers = ((each, None if self._ledger.is_inherited(each) else _as_offer(each)) for each in revocations)
+        return [Finding(each, offer, self._ledger.changed_ms[each.target]) for each, offer in offers]
 
 
 def _as_offer(revocation: Revocation) -> Revocation | None:
