@@ -6,7 +6,7 @@ import shutil
 from tests.admission.deck import Deck
 from tests.admission.draws import clients
 from tests.admission.draws.directory import synchronize
-from tests.admission.factors import AuthenticatorApp, BypassCode, CounterToken, Factor, Pin, RecoveryCodes
+from tests.admission.factors import AuthenticatorApp, BypassCode, CounterToken, Device, Factor, Pin, RecoveryCodes
 from tests.admission.history import History
 from tests.admission.keys import ApiKey, BackupKey, Certificate, MachineCertificate
 from tests.admission.profiles import add_profiles
@@ -70,6 +70,7 @@ def finish(history: History) -> None:
     """Add the clients again, and replace the secrets of some users. The others keep theirs."""
     site = history.site
     history.situations[Situation.BREAK_IN] += 1
+    history.exposed.update(device.token_id for device in history.find(Device))
     history.points.clear()
     site.close_callers()
     for certificate in history.find(Certificate):

@@ -92,6 +92,7 @@ class History:
         self.attempts: Counter[tuple[str, bool]] = Counter()
         self.issued_at: dict[Credential, int] = {}
         self.recoveries: list[int] = []  # the number of changes before each
+        self.exposed: set[str] = set()  # the IDs of the tokens that are older than a break-in
         self.situations: Counter[Situation] = Counter()
         self.lost_incarnation = ""  # the one that was in use when the site was last lost
         self.open_copies: set[str] = set()  # the incarnations of copies, until a recovery is told to ignore them

@@ -85,9 +85,11 @@ def delete_token_for_good(history: History) -> None:
     shut_device(history, device, "token", "delete", "--final", device.token_id, gates=[device.is_kept, device.is_valid])
 
 
-@draw()
+@draw(prepare=add_counter_token)
 def undo_deletion_of_token(history: History) -> None:
-    device = history.pick(device for device in find_devices(history) if not device.holder.is_own_user)
+    """A token from before a break-in never returns."""
+    devices = [device for device in find_devices(history) if device.token_id not in history.exposed]
+    device = history.pick(device for device in devices if not device.holder.is_own_user)
     shut_device(history, device, "token", "delete", device.token_id, gates=[device.is_kept])
     history.check_changed()
     history.command("token", "restore", device.token_id, "--yes", opens=[device.is_kept])
