@@ -61,6 +61,7 @@ help:
 	@echo "make proto                   generate watchword/v1 from proto/"
 	@echo "make soak SOAK_SECONDS=600   run the simulation, and then histories of who may get in, with new seeds;"
 	@echo "                             ARGS=\"--json FILE\" adds the simulation's figures to FILE"
+	@echo "make soak SEEDS=1-16         run only these histories, four at once; ARGS=\"--results FOLDER\" keeps the results"
 	@echo "make faults FAULTS_SECONDS=600   run real nodes under random network and process faults (as root)"
 	@echo "make fuzz FUZZ_SECONDS=180   fuzz each parser of external input for this time (Linux, x86_64)"
 	@echo "make mutants                 break one safeguard after another, and check that the tests notice"
@@ -192,8 +193,12 @@ proto: install
 	.venv/bin/python -m tools.generate_proto
 
 soak: install
+ifdef SEEDS
+	.venv/bin/python -m tests.admission.run --seeds $(SEEDS) --jobs 4 --changes 10 $(ARGS)
+else
 	.venv/bin/python -m tests.simulation.soak --seconds $(SOAK_SECONDS) $(ARGS)
 	.venv/bin/python -m tests.admission.run --seconds $(SOAK_SECONDS)
+endif
 
 faults: install
 	.venv/bin/python -m tests.faults.run --seconds $(FAULTS_SECONDS) $(ARGS)

@@ -22,7 +22,7 @@ class Plan:
 
 @dataclass(frozen=True)
 class Result:
-    """`folder` has the log of a history that has failed."""
+    """`folder` has the log of a history that has failed. `commit` is the one that was tested."""
 
     plan: Plan
     violations: list[str]
@@ -32,12 +32,13 @@ class Result:
     changes: int = 0
     attempts: int = 0
     seconds: int = 0
+    commit: str = ""
 
     def describe(self) -> str:
         verdict = f"FAILED, violations: {len(self.violations)}, see {self.folder}" if self.violations else "passed"
         site = "three nodes" if self.plan.nodes == 3 else "one node"
         counts = f"{self.recoveries} recoveries, {self.changes} changes, {self.attempts} attempts"
-        return f"seed {self.plan.seed}: {site}, {counts}, {self.seconds} s: {verdict}"
+        return f"seed {self.plan.seed}: {site}, {counts}, {self.seconds} s at {self.commit}: {verdict}"
 
 
 def store(folder: Path, result: Result) -> None:

@@ -13,6 +13,7 @@ import os
 import random
 import shutil
 import socket
+import subprocess
 import sys
 import tempfile
 import time
@@ -49,6 +50,7 @@ def own_ports() -> Iterator[None]:
 
 def run_and_store(plan: Plan, root: Path, environment: dict[str, str], folder: Path) -> None:
     began = time.monotonic()
+    commit = subprocess.getoutput("git describe --always --dirty --exclude='*' 2>/dev/null") or "no commit"
     with own_ports():
         history = run_history(root, plan, environment)
     if not history.violations:
@@ -62,6 +64,7 @@ def run_and_store(plan: Plan, root: Path, environment: dict[str, str], folder: P
         changes=len(history.model.changes),
         attempts=history.attempts.total(),
         seconds=round(time.monotonic() - began),
+        commit=commit,
     )
     results.store(folder, result)
 

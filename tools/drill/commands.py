@@ -49,12 +49,10 @@ def drill(
     With --stored or --kit, it restores the newest stored backup and the archive after it, as you would after a
     disaster, and `watchword status` reports a failure of the site's own copies. It fails if the site has no backup
     folder, if a restore would refuse the data or skip a damaged copy, if renamed files hide later changes, or if the
-    copies have stayed behind the running nodes for over two backup intervals. With --from alone, a folder fails if it
-    ends more than two backup intervals ago.
+    copies have stayed behind the running nodes, or with --from alone behind the present, for over two backup intervals.
 
-    `watchword report drills` lists the drills that have contacted the cluster. In a container, or as root on an
-    installed machine, you need no --kek. If the backup has a site file, the step "site" checks that it is valid and
-    that all its secrets are there.
+    `watchword report drills` lists those that have contacted the cluster. In a container, or as root on an installed
+    machine, you need no --kek. The step "site" checks that the backup's site file is valid and has all its secrets.
 
     A drill that would not fit into the available memory stops before it loads the backup, with NOT_ENOUGH_MEMORY.
     If a container's data volume is too small, the error is NOT_ENOUGH_DISK.
