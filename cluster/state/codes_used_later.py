@@ -64,7 +64,7 @@ class _TokensBySecret:
     @cached_property
     def _keys(self) -> dict[tuple[int, bytes], list[bytes]]:
         keys = defaultdict(list)
-        for key, token in _list_tokens(self.state, lambda _key, _packed: True):
+        for key, token in list_tokens(self.state, lambda _key, _packed: True):
             if token.user_id and token.type.has_codes:
                 keys[identify_codes(token)].append(key)
         return keys
@@ -86,7 +86,6 @@ class LaterTokenUse:
       be read. Each of these has skipped counters, and may have used the codes that follow them.
     - `unproven` is the same for data that may be forged.
     - `exposed` has the tables and keys that mark the later secrets after a break-in.
-    - `deleted` has the keys in DELETED_TOKENS of the later deletions, so that no import brings their secrets back.
     """
 
     stamp_ms: int = 0
@@ -99,19 +98,17 @@ class LaterTokenUse:
     unread: int = 0
     unproven: LaterTokenUse | None = None
     exposed: set[tuple[str, bytes]] = field(default_factory=set)
-    deleted: set[bytes] = field(default_factory=set)
 
     def follow(self, later: State, restored: State) -> None:
         """Collect how a later state differs from the restored one, and all that is applied to it from now on."""
         restored_tokens = _TokensBySecret(restored)
-        for key, token in _list_tokens(later, lambda key, packed: packed != restored.read_packed(TOKENS, key)):
+        for key, token in list_tokens(later, lambda key, packed: packed != restored.read_packed(TOKENS, key)):
             self._note_token(later, key, token, restored_tokens)
         self.withdrawn.update(key for key in restored.keys(TOKENS) if later.read_packed(TOKENS, key) is None)
         for key in later.keys(USED_CODES):
             packed = later.read_packed(USED_CODES, key)
             if packed is not None and packed != restored.read_packed(USED_CODES, key):
                 self._note_record(key, USED_CODES.decode(packed))
-        self.deleted.update(key for key in later.keys(DELETED_TOKENS) if not restored.read_packed(DELETED_TOKENS, key))
         later.vocabulary = later.vocabulary.with_wrapped_handlers(lambda handler: self._watch(handler, restored_tokens))
 
     def count_jumps(self, restored: int, new: int) -> int:
@@ -128,8 +125,6 @@ class LaterTokenUse:
                     self._note_token(transaction, key, TOKENS.decode(packed), restored_tokens)
                 elif table == USED_CODES.name and packed is not None:
                     self._note_record(key, USED_CODES.decode(packed))
-                elif table == DELETED_TOKENS.name and packed is not None:
-                    self.deleted.add(key)
             return result
 
         return handle
@@ -167,7 +162,7 @@ def _is_assigned(reads: Reads, key: bytes) -> bool:
     return token is not None and bool(token.user_id)
 
 
-def _list_tokens(state: State, is_wanted: Callable[[bytes, bytes], bool]) -> Iterator[tuple[bytes, Token]]:
+def list_tokens(state: State, is_wanted: Callable[[bytes, bytes], bool]) -> Iterator[tuple[bytes, Token]]:
     """The tokens that are wanted by their key and packed record, and all those of deleted users."""
     for key in state.keys(TOKENS):
         packed = state.read_packed(TOKENS, key)
@@ -182,7 +177,7 @@ def _list_tokens(state: State, is_wanted: Callable[[bytes, bytes], bool]) -> Ite
 
 def shows_all_use(earlier: State, later: State) -> bool:
     """Whether `later` shows all that the entries since `earlier` would. Time-based codes expire in any case."""
-    missing = _list_tokens(earlier, lambda key, _packed: later.read_packed(TOKENS, key) is None)
+    missing = list_tokens(earlier, lambda key, _packed: later.read_packed(TOKENS, key) is None)
     deleted = [token for _, token in missing if token.type is TokenType.HOTP]
     if earlier.identity.command_version < features.USED_CODES or later.count(DELETED_TOKENS) >= REMEMBERED_MAX:
         return not deleted  # their codes were not recorded

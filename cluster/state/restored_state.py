@@ -56,7 +56,7 @@ from cluster.state.sign_in.records import (
 )
 from cluster.state.site import lost_facts
 from cluster.state.site.records import MACHINES, FactsWithOwners
-from cluster.state.tokens.records import COUNTER_MAX, DELETED_TOKENS, TOKENS, USED_CODES, Token, TokenStatus, TokenType
+from cluster.state.tokens.records import COUNTER_MAX, TOKENS, USED_CODES, Token, TokenStatus, TokenType
 from cluster.state.tokens.used_codes import UNPROVEN_CODES_MAX, UNPROVEN_STEPS_MAX, merge_records
 from cluster.state.users import deleted_users, ended_by_staff
 from cluster.state.users.records import DELETED_USERS
@@ -239,7 +239,6 @@ class _StateConverter:
 
         # The records that are collected.
         self._used_codes = merge_later_records(self.closed.counter_jump, self._proven, self._unproven)
-        self._deleted_later = later.deleted | (later.unproven.deleted if later.unproven else set())
         self._former_members: dict[bytes, FormerMember] = {}
         self._request_counts: Counter[bytes] = Counter()
         self._codes_by_user: defaultdict[bytes, list[RecoveryCodes]] = defaultdict(list)  # those that are closed
@@ -317,9 +316,6 @@ class _StateConverter:
             yield CLOSED_CODES.name, key, _encode(codes[-CLOSED_CODES_KEPT:])
         for key, record in self._used_codes.items():
             yield USED_CODES.name, key, USED_CODES.encode(record)
-        for key in sorted(self._deleted_later):
-            if self._state.read_packed(DELETED_TOKENS, key) is None:
-                yield DELETED_TOKENS.name, key, DELETED_TOKENS.encode(True)
         for key, count in self._request_counts.items():
             yield CLIENTS, key, count.to_bytes(_NUMBER_BYTES, "big")
 

@@ -5,6 +5,7 @@ import json
 import pytest
 from msgspec import msgpack
 
+from cluster.node.storage.replay import Until
 from cluster.state.clients.commands import AddProgramClient
 from cluster.state.core.records import Role
 from cluster.state.invariants import find_violations
@@ -21,7 +22,11 @@ from cluster.state.users.records import DELETED_USERS, FORMER_USERS, USERS
 from factors.otp import code_at
 from tests.recovery.aging_site import DAY
 from tests.recovery.revoking_site import OPERATOR, YEAR_S, RevokingSite
+from tools.output import Output
 from tools.restore import later_histories
+from tools.restore.offsite_fetcher import RecoveryTarget
+from tools.restore.preparation import Purpose, prepare
+from tools.restore.request import RestoreRequest
 
 KEEP = "--keep-revocations"
 SHOP = "client/shop"
@@ -106,7 +111,14 @@ def test_the_revocations_stay_and_an_erased_user_leaves_nothing(site, monkeypatc
 
 @pytest.mark.parametrize(
     ("caller", "returning"),
-    [("shop", {"Erased", "Again", "Replaced"}), ("op", {"Deleted", "Disabled", "Blocked", "Lost"})],
+    [
+        ("shop", {"Erased", "Again"}),
+        ("shop:token_deleted", {"Replaced"}),
+        ("shop:all", {"Erased", "Again", "Replaced"}),
+        ("op", {"Deleted", "Disabled", "Blocked"}),
+        ("op:phone_lost", {"Lost"}),
+        ("all", set(NAMES)),
+    ],
 )
 def test_undoing_one_caller_keeps_the_revocations_of_the_other(site, caller, returning):
     site.revoke()
@@ -125,3 +137,20 @@ def test_a_user_whom_both_have_deleted_stays_out(site, caller, has_traces):
 
     assert not site.has_user(owned("Deleted")), "revocations: the user is back"
     assert bool(site.list_traces("Deleted")) == has_traces, "revocations: the erasure is not the program's"
+
+
+def test_after_a_break_in_each_name_space_has_its_own_limit(site):
+    employees = [f"employee-{number}" for number in range(7)]
+    for name in employees:
+        site.commit(AddUser(name))
+    site.mark()
+    for name in employees:
+        site.commit(DisableUser(name))
+    for name in NAMES[:4]:
+        site.commit(EraseOwnedUser(owned(name)), SHOP)
+    site.work()
+    request = RestoreRequest(site.share, site.kits[0][1], RecoveryTarget(Until(site.point)), is_after_break_in=True)
+
+    choice = prepare(request, Purpose.RESTORE, Output(as_json=True), site.now_ms).choice
+
+    assert {each.user for each in choice.kept} == {*employees, *map(owned, NAMES[:4])}

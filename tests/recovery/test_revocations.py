@@ -139,7 +139,7 @@ def test_each_row_of_the_table(site, monkeypatch, how):
         site.take_new_machine()
         report = site.fail_over_from(site.life, site.point, words=("--only-this-source",))
     else:
-        report = site.go_back(*(("--undo-revocations-by", "op") if how == "undone" else (KEEP,)))
+        report = site.go_back(*(("--undo-revocations-by", "op:all") if how == "undone" else (KEEP,)))
         assert {row["caller"] for row in report["kept_revocations"] + report["undone_revocations"]} == {"op"}
 
     assert site.list_refusals() == (before if how == "undone" else later), "revocations: they are not as before"
@@ -192,6 +192,29 @@ def test_a_terminal_is_asked(site, monkeypatch, typed, returns):
 
     assert (len(choice.kept), typed) == (1 if returns else 31, [])
     assert "1. script: 30 users deleted" in site.capsys.readouterr().err
+
+
+def test_enrollments_and_directory_groups_need_no_answer(site):
+    names = site.add_many()
+    site.mark()
+    for name in names:
+        site.add_token(name)
+    assert len(site.go_back()["kept_revocations"]) == len(names)
+
+
+def test_a_kind_limits_what_is_undone(site):
+    site.mark()
+    for command in (DisableUser("ida"), DeleteUser("jon"), ForgetUser("jon"), ReportLost("anna")):
+        site.commit(command, SCRIPT)
+    report = site.go_back(
+        "--undo-revocations-by", "script:user_deleted", "--undo-revocations-by", "script:role_removed"
+    )
+    assert callers_of(report["kept_revocations"]) == {
+        ("script", "user_disabled", "ida"),
+        ("script", "phone_lost", "anna"),
+    }
+    assert site.has_user("jon")
+    assert "no revocation by script:role_removed" in str(report["warnings"])
 
 
 def test_the_report_counts_by_caller_and_orders_no_repetition(site):
@@ -371,14 +394,13 @@ def test_what_only_admits_more_is_undone(site):
 
 
 @pytest.mark.parametrize("options", ["", 'clients = ["192.0.2.1"]\n'])
-def test_a_later_secret_is_kept_only_for_the_same_tables(site, options):
+def test_the_later_secret_of_an_application_is_kept_even_if_its_table_has_changed(site, options):
     site.activate()
     site.mark()
     site.set_secret(b"second")
     site.activate(options)
     report = site.go_back(KEEP)
-    assert site.secret == (b"first" if options else b"second")
-    assert ("the secret gateway has its earlier value" in str(report["warnings"])) == bool(options)
+    assert (site.secret, report["warnings"]) == (b"second", [])
 
 
 def test_a_removed_machine_loses_its_certificates_and_keeps_its_limits(site):

@@ -11,6 +11,7 @@ from cluster.node.restore.history_replay import HistoryReplay, join_parts, list_
 from cluster.node.restore.revocations.choice import UNREVIEWED_MAX
 from cluster.node.restore.revocations.comparison import Comparison
 from cluster.node.restore.revocations.offers import Finding, OtherHistory
+from tools.restore.site_editor import edit_site_file
 from cluster.state.apply import State
 from cluster.state.members.origins import origins_of
 from datastore.backups.files import BackupFiles
@@ -55,7 +56,7 @@ def read_former_history(directory: Path, keys: OpeningKeys, old: State, site: St
     replay = HistoryReplay(parts, keys, check_room=lambda _part, _path: None)
     start = replay.replay_to_end(None, lambda _state: None, last_read)
     fork = start.state.copy() if start else None
-    other = OtherHistory(former, Comparison(site, now_ms), site)
+    other = OtherHistory(former, Comparison(site, now_ms, edit_site_file), site)
     if start is not None:
         other.follow(start.state)
     last = replay.replay_to_end(start, other.follow)

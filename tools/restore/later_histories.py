@@ -60,6 +60,7 @@ from tools.restore.differences import UndoneChange, list_undone
 from tools.restore.found_histories import FoundHistories, LaterHistory
 from tools.restore.history_finder import HistoryFinder
 from tools.restore.request import OpenedSource, RestoreRequest
+from tools.restore.site_editor import edit_site_file
 from tools.restore.site_folder import backup_folder_of, former_folders, reported_folders
 from tools.times import moment
 
@@ -166,7 +167,7 @@ class _LaterHistoryScan:
         self._recovery_point = recovered.state.position
         self._now_ms = source.choice.now_ms or 0
         self._found = FoundHistories(request, source, recovered, finder, on_progress)
-        self._comparison = Comparison(recovered.state, self._now_ms)
+        self._comparison = Comparison(recovered.state, self._now_ms, edit_site_file)
         self._findings = LaterFindings()
         self._proven_use = LaterTokenUse()
         self._unproven_use = LaterTokenUse()

@@ -17,7 +17,7 @@ from cluster.node.errors import CertificateError, DataRefusedError, DirectoryErr
 from cluster.node.histories.choosing import HistorySelector
 from cluster.node.restore.damage import count_rest, describe_damage
 from cluster.node.restore.period_replay import END_MS, Observer, PeriodReplay, ReplayResult
-from cluster.node.restore.revocations.choice import Choice, list_unmatched_callers, merge_histories
+from cluster.node.restore.revocations.choice import Choice, count_users, list_unmatched_callers, merge_histories
 from cluster.node.restore.revocations.model import Kind, Revocation
 from cluster.node.restore.source import BACKUP, NODE, recover_source
 from cluster.node.restore.state_copy import RecoveredState, StateCopy
@@ -29,7 +29,6 @@ from cluster.state.clients.records import ROLES
 from cluster.state.core.errors import DamagedState
 from cluster.state.core.names import client_name
 from cluster.state.members.origins import origins_of
-from cluster.state.users.owned_users import count_site_users
 from datastore.backups.files import BackupFiles
 from datastore.folder_owner import is_folder
 from datastore.header import incarnation_name
@@ -152,7 +151,7 @@ def _judge_findings(
     may_ask = purpose in {Purpose.RESTORE, Purpose.FAILOVER}
     accepted, offered = decide_on_offers(later.offers, request.answer, recovered.identity.name, output, may_ask=may_ask)
     revocations = merge_histories([*later.revocations, *accepted])
-    choice = decide(revocations, request.answer, count_site_users(recovered.state), output, may_ask=may_ask)
+    choice = decide(revocations, request.answer, count_users(recovered.state), output, may_ask=may_ask)
     choice = replace(choice, offered=tuple(offered))
     line = recovered.line._replace(undone_callers=choice.answer.undone_callers)
     recovered = replace(recovered, revocations=choice.kept, line=line)
@@ -175,7 +174,7 @@ def _warn_of_undone_revocations(choice: Choice, unmatched_callers: list[str]) ->
             f"{count_rest(choice.over_limit)}, so they are not in force; repeat those that are genuine"
         )
     for revocation in choice.undone:
-        if revocation.obstacle and revocation.is_proven and not choice.answer.undoes(revocation.caller):
+        if revocation.obstacle and revocation.is_proven and not choice.answer.undoes(revocation):
             yield (
                 f"the secret {revocation.subject} has its earlier value again, because {revocation.obstacle}; correct"
                 " these tables, and then set it with `watchword secret set`"

@@ -21,6 +21,9 @@ _WORDS: Final[Mapping[str, tuple[str, str]]] = {
     Kind.TOKEN_UNASSIGNED: ("device", "unassigned"),
     Kind.PHONE_LOST: ("user", "with a lost phone"),
     Kind.PHONE_CHANGED: ("user", "with a replaced phone number"),
+    Kind.EMAIL_CHANGED: ("user", "with a replaced email address"),
+    Kind.VALUE_ENDED: ("user", "with a later group or value removed"),
+    Kind.CODES_ENDED: ("list of one-time codes", "ended"),
     Kind.PIN_CHANGED: ("PIN", "changed"),
     Kind.USER_ENROLLED: ("user", "enrolled"),
     Kind.GROUP_JOINED: ("user", "added to a group"),
@@ -33,6 +36,9 @@ _WORDS: Final[Mapping[str, tuple[str, str]]] = {
     Kind.MACHINE_REMOVED: ("machine", "removed"),
     Kind.SERVICES_WITHDRAWN: ("machine", "limited to fewer services"),
     Kind.SECRET_CHANGED: ("secret", "changed"),
+    Kind.APPLICATION_REMOVED: ("application", "removed"),
+    Kind.RECIPIENT_REMOVED: ("backup recipient", "removed"),
+    Kind.DESTINATION_REMOVED: ("destination", "removed or replaced"),
     Kind.RULES_CHANGED: ("rule list", "changed"),
     Kind.GROUPS_CHANGED: ("application", "with other permitted groups"),
 }
@@ -43,9 +49,10 @@ def rows_of(revocations: Iterable[Revocation]) -> list[Row]:
     rows = {}
     for revocation in revocations:
         if not revocation.is_routine:
-            rows[revocation.caller, revocation.kind, revocation.subject] = {
-                "kind": revocation.kind.value,
-                "subject": revocation.subject,
+            subject = revocation.user if revocation.is_loss and revocation.user else revocation.subject
+            rows[revocation.caller, revocation.reported_kind, subject] = {
+                "kind": revocation.reported_kind.value,
+                "subject": subject,
                 "user": revocation.user,
                 "caller": revocation.caller,
                 "incarnation": revocation.incarnation,
@@ -70,4 +77,4 @@ def describe_row(row: Row) -> str:
     noun, what = _WORDS[row["kind"]]
     owner = f" of {row['user']}" if row["user"] not in {"", row["subject"]} else ""
     forged = " [may be forged]" if row["may_be_forged"] else ""
-    return f"{noun} {what}: {row['subject']}{owner}, by {row['caller']}{forged}"
+    return f"{noun} {what}: {row['subject']}{owner}, by {row['caller']}:{row['kind']}{forged}"

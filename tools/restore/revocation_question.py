@@ -3,7 +3,14 @@
 from collections.abc import Sequence
 from typing import Final
 
-from cluster.node.restore.revocations.choice import Answer, Choice, choose, list_unmatched_callers, needs_answer
+from cluster.node.restore.revocations.choice import (
+    Answer,
+    Choice,
+    UserCounts,
+    choose,
+    list_unmatched_callers,
+    needs_answer,
+)
 from cluster.node.restore.revocations.model import ALL, Revocation
 from tools.output import Output
 from tools.prompt import is_interactive, typed_line
@@ -14,13 +21,13 @@ _NONE: Final = "none"
 
 
 def decide(
-    revocations: Sequence[Revocation], answer: Answer, user_count: int, output: Output, *, may_ask: bool
+    revocations: Sequence[Revocation], answer: Answer, user_counts: UserCounts, output: Output, *, may_ask: bool
 ) -> Choice:
     """Choose the revocations that stay. Raises FailedPrecondition if that needs an answer, and there is no terminal.
 
     A caller whom the later data doesn't know is no answer, since the name may be misspelled.
     """
-    choice = choose(revocations, answer, user_count)
+    choice = choose(revocations, answer, user_counts)
     unmatched = list_unmatched_callers(revocations, answer)
     is_answered = answer.keeps_all or (bool(answer.undone_callers) and not unmatched)
     if is_answered or not may_ask or not needs_answer(choice):
@@ -29,7 +36,7 @@ def decide(
     if output.as_json or not is_interactive():
         raise _make_error(counts, unmatched)
     callers = _ask(counts, output)
-    return choose(revocations, Answer((*answer.undone_callers, *callers)), user_count)
+    return choose(revocations, Answer((*answer.undone_callers, *callers)), user_counts)
 
 
 def _make_error(counts: dict[str, str], unmatched: Sequence[str]) -> FailedPrecondition:

@@ -45,8 +45,8 @@ _PRIVATE: Final = re.compile(r"(?<=//)[^/?#]*@|\?.*")  # the parts of a URL that
 def facts_of(before: bytes, after: bytes) -> FileFacts:
     """The facts of the file `after`, which replaces the file `before`."""
     tables = tables_in(after)
-    old = set(_destinations(tables_in(before)))
-    new = set(_destinations(tables))
+    old = set(destinations_in(tables_in(before)))
+    new = set(destinations_in(tables))
     url = web.get("console_url", "") if isinstance(web := tables.get("web"), dict) else ""
     added, removed = (
         tuple(_format_destination(*each) for each in sorted(changed)) for changed in (new - old, old - new)
@@ -65,7 +65,7 @@ def find_unconfirmed(file: bytes) -> dict[str, str]:
     for _, service, table in confirmable_tables(tables_in(file)):
         if table.get(CONFIRMED) is False:
             found[CONFIRMABLE[service]] = " ".join(
-                _format_destination(*each).partition("=")[2] for each in _destinations(table)
+                _format_destination(*each).partition("=")[2] for each in destinations_in(table)
             )[:LENGTH_MAX]
     return found
 
@@ -170,15 +170,15 @@ def tables_in(file: bytes) -> dict[str, Any]:
     return stored_toml_of(file)
 
 
-def _destinations(value: object, path: tuple[str, ...] = ()) -> Iterator[tuple[str, str]]:
+def destinations_in(value: object, path: tuple[str, ...] = ()) -> Iterator[tuple[str, str]]:
     """Yield the option and the value of each destination. One that is not confirmed receives nothing."""
     if isinstance(value, dict):
         is_off = ".".join(path) in CONFIRMABLE.values() and value.get(CONFIRMED) is False
         for key, inner in () if is_off else value.items():
-            yield from _destinations(inner, (*path, key))
+            yield from destinations_in(inner, (*path, key))
     elif isinstance(value, list):
         for item in value:
-            yield from _destinations(item, path)
+            yield from destinations_in(item, path)
     elif isinstance(value, str) and value and path[-1] in _OPTIONS:
         yield ".".join(path), value
 

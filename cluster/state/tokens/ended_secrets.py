@@ -18,7 +18,7 @@ from cluster.state.tokens.records import ENDED_SECRETS, TOKENS, AddedBy, EndedSe
 from cluster.state.users import identities, resolver
 from factors.otp import shortest_key
 
-_ANYBODY: Final = b""  # stands for former holders who are not known
+ANYBODY: Final = b""  # stands for former holders who are not known
 _HOLDER_DIGESTS_MAX: Final = 300  # of about 100 users; with more, anybody may be a former holder
 _DISABLED_IDS_MAX: Final = 16
 _DIGEST_BYTES: Final = 8
@@ -38,7 +38,7 @@ def check_new_token(reads: Reads, token: Token) -> None:
 def check_assignment(reads: Reads, token: Token, user_id: str) -> None:
     """Refuse an import's assignment if the user has had this secret before. FAILED_PRECONDITION."""
     holders = _read(reads, token).former_holders
-    if holders and not {_ANYBODY, *_identify_holder(reads, token, user_id)}.isdisjoint(holders):
+    if holders and not {ANYBODY, *identify_holder(reads, token, user_id)}.isdisjoint(holders):
         raise Refused(Code.FAILED_PRECONDITION, "ended_by_staff")
 
 
@@ -77,11 +77,20 @@ def follow_token(transaction: Transaction, key: bytes) -> None:
     holders = record.former_holders
     # A deleted token without a serial number can't return to the stock, so its former holder isn't recorded.
     if before and before.user_id and (after.user_id != before.user_id if after else before.serial):
-        holders = tuple(sorted({*holders, *_identify_holder(earlier, before, before.user_id)}))
+        holders = tuple(sorted({*holders, *identify_holder(earlier, before, before.user_id)}))
     if len(holders) > _HOLDER_DIGESTS_MAX:
-        holders = (_ANYBODY,)
+        holders = (ANYBODY,)
     if (is_stopped, holders) != (record.is_stopped, record.former_holders):
         _write(transaction, token, replace(record, is_stopped=is_stopped, former_holders=holders))
+
+
+def add(transaction: Transaction, key: bytes, later: EndedSecret) -> None:
+    """Record what was ended after the recovery point."""
+    record = transaction.read(ENDED_SECRETS, key) or _NOTHING_ENDED
+    holders = tuple(sorted({*record.former_holders, *later.former_holders}))
+    if len(holders) > _HOLDER_DIGESTS_MAX:
+        holders = (ANYBODY,)
+    _store(transaction, key, replace(record, is_stopped=record.is_stopped or later.is_stopped, former_holders=holders))
 
 
 def note_earlier_tokens(transaction: Transaction) -> None:
@@ -92,7 +101,7 @@ def note_earlier_tokens(transaction: Transaction) -> None:
         has_returned = not token.user_id and (token.added_by is not AddedBy.UNKNOWN or token.last_used_ms > 0)
         if (is_disabled or has_returned) and _may_be_in_a_file(token):
             twin = records.get(_key_of(token), _NOTHING_ENDED)
-            holders = (_ANYBODY,) if has_returned else twin.former_holders
+            holders = (ANYBODY,) if has_returned else twin.former_holders
             records[_key_of(token)] = EndedSecret(is_disabled or twin.is_stopped, holders)
     for key in sorted(records):
         transaction.write(ENDED_SECRETS, key, records[key])
@@ -104,7 +113,7 @@ def _may_be_in_a_file(token: Token) -> bool:
     return token.type.has_codes and not is_own_enrollment and not used_codes.is_from_program(token)
 
 
-def _identify_holder(reads: Reads, token: Token, user_id: str) -> list[bytes]:
+def identify_holder(reads: Reads, token: Token, user_id: str) -> list[bytes]:
     """Digests of the user's permanent ID, name and directory account. One of them outlasts a rename or a deletion."""
     names = [b"id:" + identities.permanent_id(reads, user_id), b"name:" + user_id.encode()]
     if account := resolver.bound_account(reads, user_id):
@@ -122,7 +131,10 @@ def _read(reads: Reads, token: Token) -> EndedSecret:
 
 
 def _write(transaction: Transaction, token: Token, record: EndedSecret) -> None:
-    key = _key_of(token)
+    _store(transaction, _key_of(token), record)
+
+
+def _store(transaction: Transaction, key: bytes, record: EndedSecret) -> None:
     is_stored = transaction.read_packed(ENDED_SECRETS, key) is not None
     if record == _NOTHING_ENDED:
         transaction.delete(ENDED_SECRETS, key)

@@ -137,7 +137,7 @@ SERIAL_NUMBERS: Final = Table(
 DELETED_TOKENS: Final[Table[bool | int]] = Table(
     "deleted_tokens",
     cast("type[bool | int]", bool | int),
-    restore=Restore.EXTENDED,
+    restore=Restore.KEPT,
     break_in=Fate.HARMLESS,
     differences=Unlisted.DERIVED,
 )

@@ -205,7 +205,7 @@ def _add_user(transaction: Transaction, command: PutUser, context: Context, valu
     if command.lease:
         events += former_users.follow_return(transaction, command.user_id, command.source_id, context)
     else:
-        former_users.follow_new_user(transaction, key)
+        former_users.follow_new_user(transaction, key, revives=revoked_users.is_reviving(command))
     if command.welcome and existing_user(transaction, command.user_id).enabled and details.mail:
         complete = bool(details.phone)
         pin = _initial(transaction, details, key, context) if complete else ""

@@ -107,7 +107,7 @@ def _read_with_former(reads: Reads, key: bytes, account: str = "") -> EndedValue
     ended: set[bytes] = set()
     for place in (*reads.find(FORMER_ACCOUNTS, key), account_term(account)):
         if former := reads.read(FORMER_ACCOUNTS, place):
-            ended.update(former.ended_values, _digest_groups(former.ties.groups))
+            ended.update(former.ended_values, () if former.was_rolled_back else _digest_groups(former.ties.groups))
     return EndedValues(tuple(sorted(ended)))
 
 
@@ -124,8 +124,8 @@ def follow_user(transaction: Transaction, key: bytes, former_key: bytes, *, is_i
     stored = transaction.read(ENDED_VALUES, key) or _NOTHING_ENDED  # a restored user has brought it along
     if record == stored == _NOTHING_ENDED and (is_import or earlier.read_packed(USERS, former_key) is None):
         return
-    before = _list_values_with_pin(earlier, former_key)
-    after = _list_values_with_pin(transaction, key)
+    before = list_values_with_pin(earlier, former_key)
+    after = list_values_with_pin(transaction, key)
     ended = {*record.ended, *stored.ended}
     given = {*record.given, *stored.given}
     if not is_import:
@@ -134,10 +134,16 @@ def follow_user(transaction: Transaction, key: bytes, former_key: bytes, *, is_i
     _write(transaction, key, ended - after, given & _digest_groups(details.groups))
 
 
+def add(transaction: Transaction, key: bytes, digest: bytes) -> None:
+    """Record a value that was ended after the recovery point, unless the user has it."""
+    record = transaction.read(ENDED_VALUES, key) or _NOTHING_ENDED
+    _write(transaction, key, {*record.ended, digest} - list_values_with_pin(transaction, key), set(record.given))
+
+
 def note_earlier_users(transaction: Transaction) -> None:
     """Record the memberships that a deletion or a restore has ended at an earlier version. Others left no trace."""
     for key, ties in sorted(transaction.records_before(FORMER_TIES), key=lambda record: record[0]):
-        _write(transaction, key, _digest_groups(ties.groups) - _list_values_with_pin(transaction, key), set())
+        _write(transaction, key, _digest_groups(ties.groups) - list_values_with_pin(transaction, key), set())
 
 
 def _write(transaction: Transaction, key: bytes, ended: set[bytes], given: set[bytes]) -> None:
@@ -155,9 +161,13 @@ def _write(transaction: Transaction, key: bytes, ended: set[bytes], given: set[b
 # Digests
 
 
-def _list_values_with_pin(reads: Reads, key: bytes) -> set[bytes]:
-    values = _list_values(reads.read(USER_DETAILS, key) or NOBODY)
-    if reads.read_packed(PINS, key) is not None:
+def list_values_with_pin(reads: Reads, key: bytes) -> set[bytes]:
+    return list_digests(reads.read(USER_DETAILS, key) or NOBODY, has_pin=reads.read_packed(PINS, key) is not None)
+
+
+def list_digests(details: UserDetails, further_groups: Iterable[str] = (), *, has_pin: bool) -> set[bytes]:
+    values = _list_values(details) | _digest_groups(further_groups)
+    if has_pin:
         values.add(_digest_of("pin", ""))
     return values
 

@@ -20,15 +20,19 @@ def read_ties(reads: Reads, key: bytes) -> FormerTies:
 
 
 def ties_at_deletion(reads: Reads, user_id: str) -> FormerTies:
-    """The ties of a user who is being deleted. The groups that a directory gives are left to that directory."""
+    """The ties of a user who is being deleted."""
     key = user_id.encode()
     details = reads.read(USER_DETAILS, key) or NOBODY
     earlier = read_ties(reads, key)
-    given = [name for name in ("group", "further_groups") if details.source_id and name not in details.overrides]
-    groups = replace(details, **dict.fromkeys(given, "")).groups
     names = (user_id,) if named_users.list_mentions(reads, user_id) else ()
     withheld = tuple(name for name in details.overrides if _is_restriction(details, name))
-    return FormerTies(_distinct((*earlier.groups, *groups)), tuple(dict.fromkeys((*earlier.names, *names))), withheld)
+    return FormerTies(list_local_groups(details, earlier), tuple(dict.fromkeys((*earlier.names, *names))), withheld)
+
+
+def list_local_groups(details: UserDetails, ties: FormerTies) -> tuple[str, ...]:
+    """A user's groups, including the possible ones. Those that a directory gives are left to that directory."""
+    given = [name for name in ("group", "further_groups") if details.source_id and name not in details.overrides]
+    return _distinct((*ties.groups, *replace(details, **dict.fromkeys(given, "")).groups))
 
 
 def _is_restriction(details: UserDetails, field: str) -> bool:

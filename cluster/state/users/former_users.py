@@ -2,6 +2,7 @@
 
 A connector may add such a user again. So that a deletion lifts no restriction, the user's restrictions are kept too
 (`FormerAccount`). The setting `former_names_days` says for how long, and an operator can erase all of this earlier.
+A recovery leaves the same record for a user who was added after its recovery point.
 """
 
 from msgspec.structs import replace
@@ -73,14 +74,14 @@ def _keep_restrictions(transaction: Transaction, user_id: str, context: Context)
     if (ended := transaction.read(ENDED_VALUES, key)) is not None:
         former = replace(former, ended_values=ended.ended)
     if former != FormerAccount(user_id, now_ms, had_enrolled=False, block=None, barred=(), was_disabled=False):
-        transaction.write(FORMER_ACCOUNTS, _key(user_id, resolver.bound_account(transaction, user_id)), former)
+        transaction.write(FORMER_ACCOUNTS, key_of(user_id, resolver.bound_account(transaction, user_id)), former)
 
 
 def _locked_until_ms(reads: Reads, key: bytes) -> int:
     return failures.locked_until_ms if (failures := reads.read(MAIN_FAILURES, key)) else 0
 
 
-def _key(user_id: str, account: str) -> bytes:
+def key_of(user_id: str, account: str) -> bytes:
     """A synchronized user is recognized by the account, under any name. Of other users, only the name is known."""
     return account_term(account) if account else user_id.encode()
 
@@ -89,7 +90,7 @@ def follow_return(transaction: Transaction, user_id: str, account: str, context:
     """Give the restrictions from before a deletion to a user whom a connector has just added or adopted."""
     key = user_id.encode()
     events = []
-    for place in (_key(user_id, account), key):
+    for place in (key_of(user_id, account), key):
         if (former := transaction.read(FORMER_ACCOUNTS, place)) is None:
             continue
         transaction.delete(FORMER_ACCOUNTS, place)
@@ -120,16 +121,36 @@ def _hold_back(transaction: Transaction, key: bytes, former: FormerAccount) -> N
         transaction.write(MAIN_FAILURES, key, Failures((), former.locked_until_ms))
 
 
+def list_accounts(reads: Reads, key: bytes) -> list[FormerAccount]:
+    """What is kept of the former users with this name."""
+    records = (reads.read(FORMER_ACCOUNTS, place) for place in reads.find(FORMER_ACCOUNTS, key))
+    return [former for former in records if former is not None]
+
+
 def list_barred(reads: Reads, key: bytes) -> list[str]:
     """The numbers that the deleted users with this name had reported lost."""
-    records = (reads.read(FORMER_ACCOUNTS, place) for place in reads.find(FORMER_ACCOUNTS, key))
-    return [number for former in records if former is not None for number in former.barred]
+    return [number for former in list_accounts(reads, key) for number in former.barred]
 
 
-def follow_new_user(transaction: Transaction, key: bytes) -> None:
-    """A user whom an operator adds is a new one. What was kept under only the name must not apply at an adoption."""
-    if transaction.read_packed(FORMER_ACCOUNTS, key) is not None:
-        transaction.delete(FORMER_ACCOUNTS, key)
+def follow_new_user(transaction: Transaction, key: bytes, *, revives: bool = False) -> None:
+    """A user whom an operator adds is a new one. What was kept under only the name must not apply at an adoption.
+
+    But a user whom a recovery has rolled back is the same one, and gets the restrictions again.
+    """
+    former = transaction.read(FORMER_ACCOUNTS, key)
+    if former is None:
+        return
+    transaction.delete(FORMER_ACCOUNTS, key)
+    if not former.was_rolled_back:
+        return
+    user = replace(existing_user(transaction, key.decode()), returned=former.had_enrolled)
+    if former.was_disabled and not revives:
+        user = replace(user, enabled=False, disabled_by_import=False)
+    transaction.write(USERS, key, user)
+    extend_block(transaction, key, former.block)
+    former_ties.add(transaction, key, former.ties)
+    if former.barred:
+        transaction.write(USER_DETAILS, key, (transaction.read(USER_DETAILS, key) or NOBODY).with_barred(former.barred))
 
 
 def follow_restore(transaction: Transaction, user_id: str, account: str) -> None:
@@ -137,7 +158,7 @@ def follow_restore(transaction: Transaction, user_id: str, account: str) -> None
     if account and (former := transaction.read(FORMER_ACCOUNTS, account_term(account))):
         _restrict(transaction, user_id.encode(), former)
         former_ties.add(transaction, user_id.encode(), FormerTies(former.ties.groups))
-    transaction.delete(FORMER_ACCOUNTS, _key(user_id, account))
+    transaction.delete(FORMER_ACCOUNTS, key_of(user_id, account))
 
 
 def _restrict(transaction: Transaction, key: bytes, former: FormerAccount) -> None:

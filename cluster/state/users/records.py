@@ -196,7 +196,8 @@ class FormerAccount(Record, frozen=True):
     locked_until_ms: int = 0
     phones_changed_ms: int = 0  # of new numbers that were not in effect yet
     methods: tuple[Method, ...] = ()  # if the field `method` is withheld
-    ended_values: tuple[bytes, ...] = ()  # since command version 16
+    ended_values: tuple[bytes, ...] = ()  # this and the following since command version 16
+    was_rolled_back: bool = False  # nobody has deleted the user: a recovery has gone back to before the user was added
 
 
 class EndedValues(Record, frozen=True):
@@ -453,7 +454,7 @@ FORMER_USERS: Final = Table(
 FORMER_ACCOUNTS: Final = Table(
     "former_accounts",
     FormerAccount,
-    later_fields=5,
+    later_fields=6,
     terms=_name_of_former,
     restore=Restore.KEPT,
     break_in=Fate.HARMLESS,

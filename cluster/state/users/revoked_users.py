@@ -14,10 +14,10 @@ from msgspec.structs import replace
 from cluster.state.core import features
 from cluster.state.core.context import Reads, command_version_of
 from cluster.state.core.store import Transaction
-from cluster.state.users import ended_values, resolver, watched_accounts
+from cluster.state.users import ended_values, former_users, resolver, watched_accounts
 from cluster.state.users.commands import ImportUser, PutReviewedUser, PutUser, ReviveReviewedUser, ReviveUser
 from cluster.state.users.fields import ENABLED
-from cluster.state.users.records import DELETED_USERS, FORMER_ACCOUNTS, FORMER_USERS, USERS, User, UserDetails
+from cluster.state.users.records import DELETED_USERS, FORMER_USERS, USERS, User, UserDetails
 
 
 def is_import(reads: Reads, command: PutUser) -> bool:
@@ -25,8 +25,12 @@ def is_import(reads: Reads, command: PutUser) -> bool:
     return isinstance(command, ImportUser | PutReviewedUser) and command_version_of(reads) >= features.REVOKED_USERS
 
 
+def is_reviving(command: PutUser) -> bool:
+    return isinstance(command, ReviveUser | ReviveReviewedUser)
+
+
 def _is_limited(reads: Reads, command: PutUser) -> bool:
-    return is_import(reads, command) and not isinstance(command, ReviveUser | ReviveReviewedUser)
+    return is_import(reads, command) and not is_reviving(command)
 
 
 def select_values(reads: Reads, command: PutUser, values: dict[str, Any]) -> ended_values.Selection:
@@ -44,7 +48,8 @@ def must_add_disabled(reads: Reads, command: PutUser) -> bool:
     if command_version_of(reads) >= features.ENDED_BY_STAFF and resolver.find_renamed_users(reads, command.user_id):
         return True
     is_named = reads.read_packed(FORMER_USERS, key) is not None
-    return is_named or reads.has(DELETED_USERS, key) or reads.has(FORMER_ACCOUNTS, key)
+    is_out = any(former.was_disabled or not former.was_rolled_back for former in former_users.list_accounts(reads, key))
+    return is_named or is_out or reads.has(DELETED_USERS, key)
 
 
 def must_stay_disabled(reads: Reads, command: PutUser, user: User, details: UserDetails) -> bool:

@@ -152,7 +152,7 @@ class RevocationLedger:
             if stretch is self._stretch:  # a replay may go on after its history has left the line
                 # An error would change the command's result. Without this note, its changes only lack their caller.
                 with suppress(Exception):
-                    if effect := self._comparison.of_command(transaction, result.events):
+                    if effect := self._comparison.of_command(transaction, command, result.events):
                         self._note_command(effect, command, caller_of(context.client_short), context.now_ms)
             return result
 
@@ -225,7 +225,7 @@ class RevocationLedger:
                     continue
                 entry.lifted_by = frozenset()
             is_read = any(has_read(origin, *since) for since in entry.since_ms.items())
-            if is_read and entry.made_ms > origin.last_ms and answer.undoes(entry.revocation.caller):
+            if is_read and entry.made_ms > origin.last_ms and answer.undoes(entry.revocation):
                 self._remove(target, entry)
             elif self._follow_conversion(target, entry, shown) or _lasts(target, entry, shown):
                 entry.since_ms[incarnation] = 0

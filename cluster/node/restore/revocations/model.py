@@ -20,9 +20,11 @@ Repeat = Callable[[Transaction, Context], None]
 class Kind(StrEnum):
     """The kinds, in the order in which they are repeated. Deletions come last, so that they keep the others."""
 
+    CODES_ENDED = auto()  # recovery codes and bypass codes, for whatever reason
     RULES_CHANGED = auto()
     GROUPS_CHANGED = auto()  # the permitted groups of an application
     SECRET_CHANGED = auto()
+    RECIPIENT_REMOVED = auto()  # of backups
     CLIENT_REVOKED = auto()
     API_KEY_REVOKED = auto()
     MACHINE_REMOVED = auto()
@@ -36,6 +38,8 @@ class Kind(StrEnum):
     PIN_CHANGED = auto()
     PHONE_LOST = auto()
     PHONE_CHANGED = auto()
+    EMAIL_CHANGED = auto()
+    VALUE_ENDED = auto()  # a group or a field's value that the user got after the recovery point, and lost again
     USER_BLOCKED = auto()
     USER_DISABLED = auto()
     TOKEN_DISABLED = auto()
@@ -43,6 +47,8 @@ class Kind(StrEnum):
     TOKEN_DELETED = auto()
     USER_DELETED = auto()
     USER_FORGOTTEN = auto()
+    APPLICATION_REMOVED = auto()  # a program must have no users left
+    DESTINATION_REMOVED = auto()  # no application may need it
 
 
 class Target(NamedTuple):
@@ -65,6 +71,9 @@ class Revocation:
     - `lifted_by` has the callers who have taken it back or replaced it. It counts again if all of them are undone.
     - `is_routine`: it affects nobody who could sign in, so it is not counted or shown.
     - `needs_review`: it may also let somebody in, so the operator is asked even about a single one.
+    - `has_subject` is false if the restored state lacks its user or token, or has it as deleted. Then it only keeps an
+      import, a directory or `watchword user restore` from letting that user in.
+    - `is_loss`: a reported loss has caused it. `is_by_program`: its caller is a program that owns users.
     - `obstacle` says why it can't be repeated.
     """
 
@@ -80,11 +89,19 @@ class Revocation:
     is_proven: bool = True
     is_routine: bool = False
     needs_review: bool = False
+    has_subject: bool = True
+    is_loss: bool = False
+    is_by_program: bool = False
     obstacle: str = ""
 
     @property
     def kind(self) -> Kind:
         return self.target.kind
+
+    @property
+    def reported_kind(self) -> Kind:
+        """The kind under which an operator sees and undoes it. All that a reported loss has ended is one kind."""
+        return Kind.PHONE_LOST if self.is_loss else self.kind
 
     @property
     def subject(self) -> str:

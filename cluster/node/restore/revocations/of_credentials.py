@@ -128,16 +128,19 @@ def _withdraw_services(key: bytes, withdrawn: frozenset[str], transaction: Trans
 # Secrets
 
 
-def compare_secret(restored: State, later: Reads, key: bytes) -> Iterator[Revocation]:
+def compare_secret(restored: State, later: Reads, key: bytes, later_key: bytes) -> Iterator[Revocation]:
+    """`later_key` differs if the applications that had this secret name another one."""
     own = restored.read(SECRETS, key)
-    other = later.read(SECRETS, key)
+    other = later.read(SECRETS, later_key)
     name = key.decode()
-    if own is None or other is None or other.parts == own.parts or other.set_ms < own.set_ms or name in _ISSUED_SECRETS:
+    if own is None or other is None or other.parts == own.parts or name in _ISSUED_SECRETS:
+        return
+    if other.set_ms < own.set_ms and later_key == key:
         return
     values = (content_of(later, other.parts), content_of(later, other.previous))
     yield Revocation(
         Target(Kind.SECRET_CHANGED, name),
-        partial(_write_secret, key, other, *values),
+        partial(write_secret, key, other, *values),
         version=other.parts,
         at_ms=other.set_ms,
         caller=caller_of(other.set_by),
@@ -146,7 +149,10 @@ def compare_secret(restored: State, later: Reads, key: bytes) -> Iterator[Revoca
 
 
 def check_uses(restored: State, later: State, revocation: Revocation) -> Revocation:
-    """Give a secret an obstacle if the tables that name it have changed. Its value may be for another server."""
+    """Give a secret an obstacle if the tables that name it have changed. Its value may be for another server.
+
+    An application's own secret is sent nowhere, so the later value is always the safer one.
+    """
     if revocation.kind is not Kind.SECRET_CHANGED:
         return revocation
     text = f"secret:{revocation.subject}"
@@ -158,26 +164,25 @@ def check_uses(restored: State, later: State, revocation: Revocation) -> Revocat
 
 
 def _find_tables(table: dict[str, Any], text: str, path: tuple[str, ...] = ()) -> Iterator[tuple[Any, Any]]:
-    """Yield the path and the options of each table that has this text, without its permitted groups."""
+    """Yield the path and the options of each table that has this text, apart from those of applications."""
     options = {name: value for name, value in table.items() if not isinstance(value, dict) and name != OPTION}
     if repr(text) in repr(options):
         yield path, options
     for name, value in table.items():
-        if isinstance(value, dict):
+        if isinstance(value, dict) and (path or name != "applications"):
             yield from _find_tables(value, text, (*path, name))
 
 
-def _write_secret(
+def write_secret(
     key: bytes, other: Secret, value: bytes, previous: bytes, transaction: Transaction, context: Context
 ) -> None:
-    own = transaction.read(SECRETS, key)
-    assert own is not None, "a recovery removes no secret"
+    own = transaction.read(SECRETS, key) or other
     changed = replace(
         own,
         parts=contents.store(transaction, value),
         previous=contents.store(transaction, previous),
         version=own.version + 1,
-        set_ms=min(other.set_ms, context.now_ms),
+        set_ms=min(max(other.set_ms, own.set_ms), context.now_ms),
         set_by=other.set_by,
         is_fresh=False,
     )

@@ -9,9 +9,10 @@ from cluster.node.restore.revocations.matching import UserMatcher
 from cluster.node.restore.revocations.model import UNKNOWN, Kind, Revocation, Target, caller_of
 from cluster.state.core.commands import VERSION
 from cluster.state.core.context import Context, Reads
+from cluster.state.core.names import serial_key
 from cluster.state.core.store import Transaction
 from cluster.state.tokens import deleted_tokens, lifecycle, restorable_tokens, revoked_secrets, used_codes
-from cluster.state.tokens.records import TOKENS, USED_CODES, Token, TokenStatus
+from cluster.state.tokens.records import SERIAL_NUMBERS, TOKENS, USED_CODES, Token, TokenStatus
 from cluster.state.users import deleted_users
 from cluster.state.users.records import DELETED_USERS, USERS, token_id_term
 
@@ -49,33 +50,37 @@ def read_token(reads: Reads, token_id: str) -> Token | None:
     return None
 
 
+def find_successor(reads: Reads, token: Token) -> str:
+    """The ID under which another state has a token with a serial number, which may have been imported again."""
+    token_id = reads.read(SERIAL_NUMBERS, serial_key(token.serial)) if token.serial else None
+    other = reads.read(TOKENS, token_id.encode()) if token_id else None
+    return token_id if token_id and other and used_codes.is_same_secret(token, other, VERSION) else ""
+
+
 def compare_token(matcher: UserMatcher, later: Reads, token_id: str) -> Iterator[Revocation]:
     own = read_token(matcher.restored, token_id)
     if own is None:
         return
     is_in_service = matcher.restored.read_packed(TOKENS, token_id.encode()) is not None
     disable = partial(_disable, token_id, is_lost=False) if is_in_service else None
-    other = read_token(later, token_id)
+    revoke = partial(Revocation, restrict=disable, user=own.user_id, has_subject=is_in_service)
+    later_id = find_successor(later, own) or token_id
+    other = read_token(later, later_id)
     if other is None:
         kept = restorable_tokens.find(later, token_id)
-        is_final = kept is None
-        if is_in_service or is_final:
-            repeat = partial(_delete_token, token_id, is_final=is_final)
-            caller = caller_of(kept.by) if kept else UNKNOWN
-            target = Target(Kind.TOKEN_DELETED, token_id)
-            yield Revocation(target, repeat, disable, own.user_id, is_final, caller=caller)
+        repeat = partial(_delete_token, token_id, is_final=kept is None)
+        caller = caller_of(kept.by) if kept else UNKNOWN
+        yield revoke(Target(Kind.TOKEN_DELETED, token_id), repeat, version=kept is None, caller=caller)
         if kept is None:
             return
         other = kept.token
-    if not is_in_service:
-        return
     if other.status is TokenStatus.DISABLED:
         is_lost = revoked_secrets.is_marked(later, other) and not revoked_secrets.is_marked(matcher.restored, own)
         if own.status is not TokenStatus.DISABLED or is_lost:
             repeat = partial(_disable, token_id, is_lost=is_lost)
-            yield Revocation(Target(Kind.TOKEN_DISABLED, token_id), repeat, disable, own.user_id, is_lost)
-    if own.user_id and other.serial and not _has_same_user(matcher, later, token_id, own, other):
-        yield Revocation(Target(Kind.TOKEN_UNASSIGNED, token_id), partial(_unassign, token_id), disable, own.user_id)
+            yield revoke(Target(Kind.TOKEN_DISABLED, token_id), repeat, version=is_lost, is_loss=is_lost)
+    if is_in_service and own.user_id and other.serial and not _has_same_user(matcher, later, later_id, own, other):
+        yield revoke(Target(Kind.TOKEN_UNASSIGNED, token_id), partial(_unassign, token_id))
 
 
 def _has_same_user(matcher: UserMatcher, later: Reads, token_id: str, own: Token, other: Token) -> bool:
@@ -91,15 +96,26 @@ def _has_same_user(matcher: UserMatcher, later: Reads, token_id: str, own: Token
 
 
 def _disable(token_id: str, transaction: Transaction, context: Context, *, is_lost: bool) -> None:
-    token = transaction.read(TOKENS, token_id.encode())
+    token = read_token(transaction, token_id)
     if token is None:
         return
     if token.status is TokenStatus.PENDING:  # enabling it would skip its confirmation
         _delete_token(token_id, transaction, context, is_final=False)
         return
-    transaction.write(TOKENS, token_id.encode(), replace(token, status=TokenStatus.DISABLED))
+    _write_token(transaction, token_id, replace(token, status=TokenStatus.DISABLED))
     if is_lost:
         revoked_secrets.mark(transaction, token, context)
+
+
+def _write_token(transaction: Transaction, token_id: str, token: Token) -> None:
+    """Replace what `read_token` has returned."""
+    if transaction.read_packed(TOKENS, token_id.encode()) is not None:
+        transaction.write(TOKENS, token_id.encode(), token)
+        return
+    for key in transaction.find(DELETED_USERS, token_id_term(token_id)):
+        if deleted := transaction.read(DELETED_USERS, key):
+            devices = (replace(each, token=token) if each.token_id == token_id else each for each in deleted.devices)
+            transaction.write(DELETED_USERS, key, replace(deleted, devices=tuple(devices)))
 
 
 def _unassign(token_id: str, transaction: Transaction, context: Context) -> None:
@@ -125,11 +141,12 @@ def _delete_token(token_id: str, transaction: Transaction, context: Context, *, 
             lifecycle.revoke_token(transaction, token_id, token, context)
         else:
             lifecycle.delete_restorably(transaction, token_id, token, context)
-    elif is_final:
+    else:
         deleted_tokens.remember(transaction, token, context)
         deleted_users.release_secret(transaction, token, context)
-        restorable_tokens.erase_secret(transaction, token)
-        revoked_secrets.mark(transaction, token, context)
+        if is_final:
+            restorable_tokens.erase_secret(transaction, token)
+            revoked_secrets.mark(transaction, token, context)
     if skipped is not None:
         record = used_codes.read_record(transaction, token, context.command_version)
         if record.claimed < skipped.claimed:

@@ -1,4 +1,4 @@
-"""Finds and repeats the revocations of users: their state, phone numbers, PINs, local groups and console roles."""
+"""Finds and repeats the revocations of users: their state, numbers, addresses, PINs, local groups and roles."""
 
 from collections.abc import Collection, Iterator
 from contextlib import suppress
@@ -15,17 +15,19 @@ from cluster.state.core.names import fold_name
 from cluster.state.core.records import Role
 from cluster.state.core.results import Refused
 from cluster.state.core.store import Table, Transaction
+from cluster.state.mail import outbox
 from cluster.state.sign_in import working_factors
 from cluster.state.sign_in.records import PINS, Pin
 from cluster.state.staff.records import STAFF, StaffRole
-from cluster.state.users import accounts, deleted_users, former_ties, former_users
+from cluster.state.users import accounts, deleted_users, ended_values, former_ties, former_users
 from cluster.state.users.commands import DisableUser, ForgetUser
-from cluster.state.users.fields import ENABLED
+from cluster.state.users.fields import ENABLED, PHONES
 from cluster.state.users.identities import permanent_id
 from cluster.state.users.records import (
     BLOCK_SECONDS_MAX,
     BLOCKS,
     DELETED_USERS,
+    ENDED_VALUES,
     FORMER_TIES,
     FORMER_USERS,
     NOBODY,
@@ -34,6 +36,7 @@ from cluster.state.users.records import (
     WATCHED_ACCOUNTS,
     Block,
     DeletedUser,
+    EndedValues,
     FormerTies,
     Hold,
     User,
@@ -42,12 +45,21 @@ from cluster.state.users.records import (
     existing_user,
 )
 
-TABLES: Final[tuple[Table[Any], ...]] = (USERS, USER_DETAILS, BLOCKS, PINS, STAFF, FORMER_TIES, WATCHED_ACCOUNTS)
+TABLES: Final[tuple[Table[Any], ...]] = (
+    USERS,
+    USER_DETAILS,
+    BLOCKS,
+    PINS,
+    STAFF,
+    FORMER_TIES,
+    WATCHED_ACCOUNTS,
+    ENDED_VALUES,
+)
 FORMER: Final = "former"  # the detail of an erasure that concerns only users who were deleted before the recovery point
 _GROUP_FIELDS: Final = ("group", "further_groups")
 
 
-class _Account(NamedTuple):
+class Account(NamedTuple):
     """The records of one user in one state."""
 
     user: User
@@ -57,6 +69,7 @@ class _Account(NamedTuple):
     staff: StaffRole | None
     ties: FormerTies
     watched: WatchedAccounts
+    ended: EndedValues
     has_enrolled: bool
 
     @property
@@ -69,11 +82,11 @@ class _Account(NamedTuple):
         return not self.user.disabled_by_import and self.watched.hold is not Hold.DISABLED
 
 
-def _read_account(reads: Reads, name: str) -> _Account:
+def read_account(reads: Reads, name: str) -> Account:
     key = name.encode()
     user = reads.read(USERS, key)
     assert user is not None, "the caller has found the user"
-    return _Account(
+    return Account(
         user,
         reads.read(USER_DETAILS, key) or NOBODY,
         reads.read(BLOCKS, key),
@@ -81,21 +94,24 @@ def _read_account(reads: Reads, name: str) -> _Account:
         reads.read(STAFF, key),
         reads.read(FORMER_TIES, key) or FormerTies(),
         reads.read(WATCHED_ACCOUNTS, key) or WatchedAccounts(),
+        reads.read(ENDED_VALUES, key) or EndedValues(),
         working_factors.has_enrolled(reads, key),
     )
 
 
-def _read_deleted_account(deleted: DeletedUser, own: _Account) -> _Account:
+def read_deleted_account(deleted: DeletedUser, staff: StaffRole | None = None) -> Account:
     """A deletion keeps no role, so that of the restored user stands in."""
-    user = deleted_users.record_of(deleted, USERS) or own.user
-    return _Account(
+    user = deleted_users.record_of(deleted, USERS)
+    assert user is not None, "every deletion keeps this record"
+    return Account(
         user,
         deleted_users.record_of(deleted, USER_DETAILS) or NOBODY,
         deleted_users.record_of(deleted, BLOCKS),
         deleted_users.record_of(deleted, PINS),
-        own.staff,
+        staff,
         deleted_users.record_of(deleted, FORMER_TIES) or FormerTies(),
         deleted_users.record_of(deleted, WATCHED_ACCOUNTS) or WatchedAccounts(),
+        deleted_users.record_of(deleted, ENDED_VALUES) or EndedValues(),
         user.had_token,
     )
 
@@ -109,11 +125,11 @@ def compare_users(matcher: UserMatcher, later: Reads, names: Collection[str], no
     present = {match.name for match in matches.values() if match.is_same}
     for later_name, match in matches.items():
         if match.is_same or match.name not in present:
-            own = _read_account(matcher.restored, match.name)
-            other = _read_account(later, later_name)
-            yield from _compare_barriers(match.name, own, other, now_ms)
+            own = read_account(matcher.restored, match.name)
+            other = read_account(later, later_name)
+            yield from compare_barriers(match.name, own, other, now_ms)
             if match.is_same:
-                yield from _compare_details(match.name, own, other, now_ms)
+                yield from compare_details(match.name, own, other, now_ms)
     for name in names:
         if name not in present and matcher.has_user(name):
             yield _revoke_user(Kind.USER_DELETED, name)
@@ -126,11 +142,11 @@ def compare_deleted_users(restored: State, later: State, names: Collection[str],
         key = keys.get(permanent_id(restored, name))
         deleted = later.read(DELETED_USERS, key) if key else None
         if deleted is not None:
-            own = _read_account(restored, name)
-            other = _read_deleted_account(deleted, own)
+            own = read_account(restored, name)
+            other = read_deleted_account(deleted, own.staff)
             yield _revoke_user(Kind.USER_DELETED, name, caller_of(deleted.by))
-            yield from _compare_barriers(name, own, other, now_ms)
-            yield from _compare_details(name, own, other, now_ms)
+            yield from compare_barriers(name, own, other, now_ms)
+            yield from compare_details(name, own, other, now_ms)
         elif later.read_packed(FORMER_USERS, name.encode()) is None:
             yield _revoke_user(Kind.USER_FORGOTTEN, name)
 
@@ -168,7 +184,7 @@ def _erase_former_user(name: str) -> Revocation:
     return Revocation(Target(Kind.USER_FORGOTTEN, name, FORMER), partial(_forget_former_user, name), user=name)
 
 
-def _compare_barriers(name: str, own: _Account, other: _Account, now_ms: int) -> Iterator[Revocation]:
+def compare_barriers(name: str, own: Account, other: Account, now_ms: int) -> Iterator[Revocation]:
     """Compare what keeps a person out. This also counts if the person is a new user in the later data."""
     is_firmer = other.is_disabled_by_staff and not own.is_disabled_by_staff
     if not other.user.enabled and (own.user.enabled or is_firmer):
@@ -182,15 +198,19 @@ def _compare_barriers(name: str, own: _Account, other: _Account, now_ms: int) ->
     for number in other.details.barred:
         if number not in own.details.barred:
             bar = partial(_bar_number, name, number)
-            yield Revocation(Target(Kind.PHONE_LOST, name, number), bar, bar if number in own_numbers else None, name)
+            restrict = bar if number in own_numbers else None
+            yield Revocation(Target(Kind.PHONE_LOST, name, number), bar, restrict, name, is_loss=True)
 
 
-def _compare_details(name: str, own: _Account, other: _Account, now_ms: int) -> Iterator[Revocation]:
+def compare_details(name: str, own: Account, other: Account, now_ms: int) -> Iterator[Revocation]:
     if other.has_enrolled and not own.has_enrolled:
         yield Revocation(Target(Kind.USER_ENROLLED, name), partial(_mark_enrolled, name), user=name)
     if own.details != other.details or own.ties != other.ties:
         yield from _compare_phones(name, own.details, other.details, now_ms)
+        yield from _compare_email(name, own.details, other.details)
         yield from _compare_groups(name, own, other)
+    if own.ended != other.ended:
+        yield from _compare_ended_values(name, own, other)
     if own.staff is not None:
         yield from _compare_role(name, own.staff, other.staff)
     pin = other.pin
@@ -215,11 +235,25 @@ def _compare_phones(name: str, own: UserDetails, other: UserDetails, now_ms: int
     former = _list_numbers(own.phones_at(now_ms)) - _list_numbers(own.phones)
     replaced |= former - _list_numbers((*other.phones, *other.phones_at(now_ms)))
     for number in sorted(replaced.difference(own.barred)):
-        bar = partial(_bar_number, name, number)
-        yield Revocation(Target(Kind.PHONE_CHANGED, name, number), bar, bar, name)
+        remove = partial(_remove_number, name, number, other.overrides)
+        yield Revocation(Target(Kind.PHONE_CHANGED, name, number), remove, partial(_bar_number, name, number), name)
 
 
-def _compare_groups(name: str, own: _Account, other: _Account) -> Iterator[Revocation]:
+def _compare_email(name: str, own: UserDetails, other: UserDetails) -> Iterator[Revocation]:
+    """Setup links go to this address."""
+    if own.mail and own.mail.casefold() != other.mail.casefold():
+        yield Revocation(Target(Kind.EMAIL_CHANGED, name), partial(_remove_email, name, other.overrides), user=name)
+
+
+def _compare_ended_values(name: str, own: Account, other: Account) -> Iterator[Revocation]:
+    """Find what an import must not give again. The values that the restored user has are compared by themselves."""
+    known = ended_values.list_digests(own.details, own.ties.groups, has_pin=own.pin is not None)
+    for digest in sorted(set(other.ended.ended).difference(own.ended.ended, known)):
+        end = partial(_end_value, name, digest)
+        yield Revocation(Target(Kind.VALUE_ENDED, name, digest.hex()), end, end, name, has_subject=False)
+
+
+def _compare_groups(name: str, own: Account, other: Account) -> Iterator[Revocation]:
     own_groups = {fold_name(group): group for group in own.details.groups if ";" not in group}
     other_groups = set(map(fold_name, other.details.groups))
     overrides = tuple(field for field in _GROUP_FIELDS if field in other.details.overrides)
@@ -264,10 +298,10 @@ def _disable(name: str, transaction: Transaction, context: Context) -> None:
     accounts.disable_user(transaction, DisableUser(name), context)
 
 
-def _disable_like(name: str, other: _Account, transaction: Transaction, context: Context) -> None:
+def _disable_like(name: str, other: Account, transaction: Transaction, context: Context) -> None:
     """Disable a user so that the same source can enable the user again as in the later data, and no other."""
     key = name.encode()
-    own = _read_account(transaction, name)
+    own = read_account(transaction, name)
     if own.is_disabled_by_staff:
         return
     if other.is_disabled_by_staff:
@@ -294,6 +328,35 @@ def _bar_number(name: str, number: str, transaction: Transaction, _context: Cont
     if working_factors.has_phone(transaction, details):
         working_factors.mark_enrolled(transaction, key)
     transaction.write(USER_DETAILS, key, details.with_barred([number]))
+
+
+def _remove_number(name: str, number: str, overrides: tuple[str, ...], transaction: Transaction, _: Context) -> None:
+    key = name.encode()
+    details = transaction.read(USER_DETAILS, key) or NOBODY
+    if working_factors.has_phone(transaction, details):
+        working_factors.mark_enrolled(transaction, key)
+    for field in PHONES:
+        if number in _list_numbers([getattr(details, field)]):
+            details = _without_value(details, field, overrides)
+    others = tuple(phone for phone in details.phones_before if number not in _list_numbers([phone]))
+    transaction.write(USER_DETAILS, key, replace(details, phones_before=others))
+
+
+def _remove_email(name: str, overrides: tuple[str, ...], transaction: Transaction, context: Context) -> None:
+    details = transaction.read(USER_DETAILS, name.encode()) or NOBODY
+    outbox.withhold(transaction, name, context)
+    transaction.write(USER_DETAILS, name.encode(), _without_value(details, "mail", overrides))
+
+
+def _without_value(details: UserDetails, field: str, later_overrides: tuple[str, ...]) -> UserDetails:
+    """Empty a field. If staff have overridden it, the directory must not fill it again."""
+    if field in later_overrides and details.source:
+        details = replace(details, overrides=tuple(sorted({*details.overrides, field})))
+    return replace(details, **{field: ""})
+
+
+def _end_value(name: str, digest: bytes, transaction: Transaction, _context: Context) -> None:
+    ended_values.add(transaction, name.encode(), digest)
 
 
 def _mark_enrolled(name: str, transaction: Transaction, _context: Context) -> None:

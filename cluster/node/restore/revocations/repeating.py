@@ -71,7 +71,8 @@ def _repeat(state: State, revocation: Revocation, transaction: Transaction, cont
     assert change is not None, "`choose` keeps no other unproven ones"
     change(transaction, context)
     kind = _EVENTS.get(revocation.kind)
-    if kind and revocation.is_proven and transaction.read_packed(USERS, revocation.user.encode()) is not None:
+    is_complete = revocation.is_proven and revocation.has_subject
+    if kind and is_complete and transaction.read_packed(USERS, revocation.user.encode()) is not None:
         event = context.event(kind, revocation.user, revocation.subject)
         consequences.follow(state, transaction, Barrier(), Result(Code.OK, events=(event,)), context)
 
