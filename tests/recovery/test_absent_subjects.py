@@ -116,10 +116,14 @@ def test_a_repeated_import_gives_what_it_would_without_the_restore(site, step, h
 
 
 @pytest.mark.parametrize("step", [name for name, step in STEPS.items() if len(step("")) == 1])
-def test_its_caller_can_be_undone_unless_it_is_a_loss(site, step):
+@pytest.mark.parametrize("is_newer", [False, True])
+def test_its_caller_can_be_undone_unless_it_is_a_loss(site, step, is_newer):
+    if not is_newer:
+        site.import_files()
     site.mark()
     site.import_files()
     site.commit(STEPS[step](site.token_id)[0], SCRIPT)
+    site.import_files()
     site.go_back(*UNDO_SCRIPT)
     site.import_files()
     assert site.list_closed_gates() == ({"token", "phone"} if step == "lost" else set())

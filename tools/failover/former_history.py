@@ -11,13 +11,13 @@ from cluster.node.restore.history_replay import HistoryReplay, join_parts, list_
 from cluster.node.restore.revocations.choice import UNREVIEWED_MAX
 from cluster.node.restore.revocations.comparison import Comparison
 from cluster.node.restore.revocations.offers import Finding, OtherHistory
-from tools.restore.site_editor import edit_site_file
 from cluster.state.apply import State
 from cluster.state.members.origins import origins_of
 from datastore.backups.files import BackupFiles
 from datastore.header import incarnation_name
 from datastore.recipients import OpeningKeys
 from tools.restore.differences import UndoneChange, list_undone
+from tools.restore.site_editor import edit_site_file
 
 
 class FormerHistory(NamedTuple):

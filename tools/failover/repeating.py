@@ -103,6 +103,8 @@ def _list_decided(events: Iterable[AuditEvent]) -> set[tuple[Kind, str]]:
 
 def _plan_call(offer: Revocation, site: State, fork_ms: int, now_ms: int) -> Call | None:
     """The call that makes an offer's change. None if there is none, or if the site has its own subject of this name."""
+    if not offer.has_subject:
+        return None
     wanted = try_revocations(site, [offer])
     written = ((TABLES[name], key) for name, key in wanted.writes)
     if all(wanted.read_packed(*place) == site.read_packed(*place) for place in written):

@@ -4,10 +4,11 @@ from cluster.node.histories.history import History
 from cluster.node.restore.revocations.comparison import Comparison
 from cluster.node.restore.revocations.offers import OtherHistory
 from tools.failover.former_history import FormerHistory
+from tools.restore.site_editor import edit_site_file
 
 
 def compare_sides(fork, old, new, now_ms):
-    other = OtherHistory(History(old.identity.cluster_id, 1, "old side"), Comparison(new, now_ms), new)
+    other = OtherHistory(History(old.identity.cluster_id, 1, "old side"), Comparison(new, now_ms, edit_site_file), new)
     other.follow(fork.copy())
     return FormerHistory(other.conclude(old), [], fork.position.stamp_ms, (), is_complete=True)
 

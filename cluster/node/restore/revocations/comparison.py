@@ -31,7 +31,7 @@ from cluster.state.core.context import Context, Reads, command_version_of
 from cluster.state.core.names import client_name, client_prefix
 from cluster.state.core.records import Role
 from cluster.state.core.results import ChangeEvent, Event
-from cluster.state.core.store import Transaction
+from cluster.state.core.store import Table, Transaction
 from cluster.state.rules.records import MEMBERSHIPS, RULE_LISTS
 from cluster.state.sign_in.records import PINS
 from cluster.state.site.records import MACHINES, PERMISSIONS, REVISIONS, SECRETS
@@ -42,11 +42,12 @@ from cluster.state.users.records import DELETED_USERS, FORMER_ACCOUNTS, FORMER_U
 Shown = dict[Target, Revocation]
 
 _SITE_TABLES: Final = (ROLES, API_KEYS, MACHINES, SECRETS, RULE_LISTS, PERMISSIONS, REVISIONS)
-_FORMER_TABLES: Final = (DELETED_USERS, FORMER_USERS, FORMER_ACCOUNTS)
-_OTHER_TABLES: Final = (*_SITE_TABLES, *_FORMER_TABLES, *of_token_secrets.TABLES)
+_FORMER_TABLES: Final[tuple[Table[Any], ...]] = (DELETED_USERS, FORMER_USERS, FORMER_ACCOUNTS)
+_OTHER_TABLES: Final[tuple[Table[Any], ...]] = (*_SITE_TABLES, *_FORMER_TABLES, *of_token_secrets.TABLES)
 _USER_TABLE_NAMES: Final = frozenset(table.name for table in of_users.TABLES)
 _WATCHED_TABLE_NAMES: Final = _USER_TABLE_NAMES | {table.name for table in _OTHER_TABLES}
 TOKEN_KINDS: Final = frozenset({Kind.TOKEN_DELETED, Kind.TOKEN_DISABLED, Kind.TOKEN_UNASSIGNED})
+_ECHOED_KINDS: Final = frozenset({Kind.USER_DISABLED, Kind.VALUE_ENDED})
 _ACCESS_KINDS: Final = frozenset({Kind.RULES_CHANGED, Kind.GROUPS_CHANGED})
 # The events by which a caller makes a revocation of these kinds, even if another caller has made it already.
 _CONFIRMED_BY: Final[Mapping[str, tuple[Kind, ...]]] = {
@@ -74,7 +75,7 @@ _LIFTED_BY: Final[Mapping[str, Kind]] = {
     "token_restored": Kind.TOKEN_DELETED,
 }
 _ERASURES: Final = frozenset({"user_forgotten", "owned_user_erased"})
-_WATCHED_EVENTS: Final = frozenset({*_CONFIRMED_BY, *_LIFTED_BY, *_ERASURES})
+_WATCHED_EVENTS: Final = frozenset({*_CONFIRMED_BY, *_LIFTED_BY, *_ERASURES, "user_added"})
 
 
 @dataclass(slots=True)
@@ -148,11 +149,15 @@ class Comparison:
                 lifted.add(Target(_LIFTED_BY[event.kind], event.token_id or name))
             if event.kind in _ERASURES:
                 erased += of_users.list_forgotten(self._matcher, earlier, transaction, event.user_id)
+        before = self._compare(earlier, scope)
         after = self._compare(transaction, scope)
+        after |= _find_echoes_of_deletions(
+            before, after, [each.user_id for each in events if each.kind == "user_added"]
+        )
         if cause := _describe_cause(transaction, events):
             after = {target: replace(revocation, **cause) for target, revocation in after.items()}
             erased = [replace(revocation, **cause) for revocation in erased]
-        return CommandEffect(self._compare(earlier, scope), after, confirmed, lifted, erased)
+        return CommandEffect(before, after, confirmed, lifted, erased)
 
     def _add_token(self, scope: _Scope, states: Iterable[Reads], token_id: str) -> list[str]:
         """Add the secret of a later token, and return its subject."""
@@ -166,9 +171,9 @@ class Comparison:
         """Add what the scope's keys of these tables stand for."""
         scope.former_names.update(key.decode() for key in scope.keys[FORMER_USERS.name])
         for reads in states:
-            for table in (DELETED_USERS, FORMER_ACCOUNTS):
-                records = (reads.read(table, key) for key in scope.keys[table.name])
-                scope.former_names.update(record.user_id for record in records if record)
+            deleted = (reads.read(DELETED_USERS, key) for key in scope.keys[DELETED_USERS.name])
+            accounts = (reads.read(FORMER_ACCOUNTS, key) for key in scope.keys[FORMER_ACCOUNTS.name])
+            scope.former_names.update(record.user_id for record in (*deleted, *accounts) if record)
         for secret_table in of_token_secrets.TABLES:
             scope.secrets.update(scope.keys[secret_table.name])
 
@@ -318,6 +323,21 @@ def _with_endings(transaction: Transaction, command: Command) -> Transaction:
     complete.writes.update(transaction.writes)
     ended_by_staff.follow(complete, command)
     return complete
+
+
+def _find_echoes_of_deletions(before: Shown, after: Shown, new_names: Collection[str]) -> Shown:
+    """An import adds a deleted user as disabled, and without the former groups. Only the deletion counts for that."""
+    deleted = {target.subject for target in before if target.kind is Kind.USER_DELETED}
+    added = (each for target, each in after.items() if target.kind in _ECHOED_KINDS and target not in before)
+    return {
+        each.target: replace(each, repeat=_do_nothing, restrict=None, is_routine=True)
+        for each in added
+        if each.subject in deleted and each.subject in new_names
+    }
+
+
+def _do_nothing(_transaction: Transaction, _context: Context) -> None:
+    pass
 
 
 def _describe_cause(later: Reads, events: list[Event]) -> dict[str, Any]:

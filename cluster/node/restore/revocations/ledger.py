@@ -48,7 +48,7 @@ from cluster.state.sign_in.commands import ChangePin
 from cluster.state.users.records import DELETED_USERS
 from datastore.header import incarnation_name
 
-# How a revocation of each kind looks after a recovery, which bars replaced numbers, and keeps no deleted tokens.
+# How a revocation of each kind looks after a recovery, which may bar replaced numbers, and keeps no deleted tokens.
 _CONVERTED_TO: Final[Mapping[Kind, Kind]] = {
     Kind.PHONE_CHANGED: Kind.PHONE_LOST,
     Kind.TOKEN_DELETED: Kind.TOKEN_DELETED,

@@ -166,9 +166,9 @@ def _replace_destination(
     tables = _parse(site_file(transaction))
     if _value_at(tables, path[:-1]) is None:
         return  # its application was removed
-    for name, record, *values in secrets:
+    for name, record, content, previous in secrets:
         key = name.encode()
-        of_credentials.write_secret(key, record, *values, transaction, context)
+        of_credentials.write_secret(key, record, content, previous, transaction, context)
         written = transaction.read(SECRETS, key)
         assert written is not None, "it has just been written"
         transaction.write(SECRETS, key, replace(written, uses=tuple(sorted({*written.uses, *record.uses}))))

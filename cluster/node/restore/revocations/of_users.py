@@ -198,8 +198,8 @@ def compare_barriers(name: str, own: Account, other: Account, now_ms: int) -> It
     for number in other.details.barred:
         if number not in own.details.barred:
             bar = partial(_bar_number, name, number)
-            restrict = bar if number in own_numbers else None
-            yield Revocation(Target(Kind.PHONE_LOST, name, number), bar, restrict, name, is_loss=True)
+            target = Target(Kind.PHONE_LOST, name, number)
+            yield Revocation(target, bar, bar if number in own_numbers else None, name, is_loss=True)
 
 
 def compare_details(name: str, own: Account, other: Account, now_ms: int) -> Iterator[Revocation]:

@@ -24,7 +24,6 @@ _OFFERED_AS_THEY_ARE: Final = frozenset(
         Kind.USER_DISABLED,
         Kind.USER_BLOCKED,
         Kind.PHONE_LOST,
-        Kind.PHONE_CHANGED,
         Kind.TOKEN_DISABLED,
         Kind.TOKEN_UNASSIGNED,
         Kind.ROLE_REMOVED,
@@ -71,6 +70,8 @@ class OtherHistory:
 
 
 def _as_offer(revocation: Revocation) -> Revocation | None:
+    if revocation.kind is Kind.PHONE_CHANGED and revocation.restrict is not None:
+        return replace(revocation, repeat=revocation.restrict)  # the number is barred, and not removed
     if revocation.kind in _OFFERED_AS_THEY_ARE and not revocation.obstacle:
         return revocation
     if revocation.kind in _INSTEAD_OF_DELETING and revocation.restrict is not None:
