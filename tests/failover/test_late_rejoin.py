@@ -6,6 +6,7 @@ import pytest
 
 from tests.support.end_to_end.fixtures import start
 from tests.support.locations.commands import command, run
+from watchword.v1.administration_pb2 import USER_STATE_DISABLED, USER_STATE_ENABLED
 
 __all__ = ["start"]
 pytestmark = [pytest.mark.long, pytest.mark.timeout(300)]
@@ -40,4 +41,5 @@ async def test_the_second_does_not_take_back_what_staff_have_decided_meanwhile(s
     assert rejoin(cluster, 3) == set(), "rejoin: a later change of the site was overridden"
 
     async with cluster.client() as client:
-        assert [(await client.get_user(name)).enabled for name in ("anna", "ben")] == [True, False]
+        states = [(await client.get_user(name)).state for name in ("anna", "ben")]
+    assert states == [USER_STATE_ENABLED, USER_STATE_DISABLED]

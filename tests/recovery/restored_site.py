@@ -58,6 +58,7 @@ class Life:
     retired: list = field(default_factory=list)
     keks: dict = field(default_factory=dict)
     node: Path | None = None
+    undone: set = field(default_factory=set)  # the refusals that the answer of its recovery may have undone
 
     @property
     def counter(self):
@@ -338,6 +339,7 @@ class RestoredSite(AgingSite):
         assert all(lives[name].counter < report["incarnation"] for name in reached), "a client refuses the site"
         later_codes = {code for life, end in later for at, code in life.accepted if at <= end}
         self.life.inherited = base.codes_until(index) | self.codes_to_refuse(later_codes, has_all_keys)
+        self.life.undone = set(self.list_undone_refusals())
         self.check_codes()
         if has_all_keys:
             self.check_revocations(report, base, later, is_exact=not self.has_lost_evidence)
@@ -371,11 +373,13 @@ class RestoredSite(AgingSite):
         return set()
 
     def check_revocations(self, report, base, later, is_exact):
-        """Whoever proven later data refuses is refused now, unless the operator has undone that."""
+        """Whoever proven later data refuses is refused now, unless that was lifted later, or undone."""
         before = base.revoked[report["index"]]
         required = set()
         possible = set(before)
-        for life, end in later:
+        for life, end in sorted(later, key=lambda each: each[0].counter):
+            had = set().union(*(revoked for at, revoked in life.revoked.items() if at <= end))
+            required -= (had | life.undone) - life.revoked[end]
             lasting = set.intersection(*(revoked for at, revoked in life.revoked.items() if at >= end))
             inherited = set() if life is base else life.revoked[min(life.revoked)]
             required |= lasting - inherited
