@@ -196,6 +196,15 @@ def _migrate(restored: State, former_version: int, options: Options) -> tuple[St
     return restored.copy_with_draft(draft), changes
 
 
+def with_upgraded_records(state: State) -> State:
+    """The state of an earlier release with the migration that a restore applies, so that the two can be compared."""
+    if state.identity.command_version >= RaiseWithMigration.SINCE:
+        return state
+    draft = state.begin_draft()
+    migrations.upgrade_records(draft, state.position.stamp_ms, has_directories_apart=False)
+    return state.copy_with_draft(draft)
+
+
 def _has_other_records(state: State, name: str, records: list[Record]) -> bool:
     table = TABLES[name]
     if len(records) != state.count(table):

@@ -1,6 +1,6 @@
 """A site at which an operator and a script revoke all kinds of access between its recoveries.
 
-`list_refusals` asks the state whom it refuses, by each row of the table in docs/restore.md. `RestoredSite` requires
+`list_refusals` asks the state whom it refuses, by the table in docs/backup-reference.md. `RestoredSite` requires
 that a recovery keeps what proven later data refuses. Some recoveries undo the script, which must leave the operator's.
 
 To add a row, write a step that makes the revocation, and name its refusal in `list_refusals`.

@@ -11,6 +11,7 @@ from cluster.state.users.commands import DisableUser, EnableUser, Presence, PutU
 from cluster.state.users.records import USER_DETAILS
 from tests.recovery.aging_site import DAY
 from tests.recovery.restored_site import RestoredSite
+from tools.output import Output
 
 FIRST_PHONE = "+4930123456"
 NEW_PHONE = "+4930654321"
@@ -69,10 +70,14 @@ def test_what_the_chosen_history_has_granted_is_no_revocation_of_the_other(tmp_p
         site.revert()
         site.commit(DisableUser("ben"))
 
+    notes = []
+    monkeypatch.setattr(Output, "note", lambda _, text, **__: notes.append(text))
     words = ("--only-this-source",) if stays_reverted else ()
     backups = {"directory": str(site.share)}
     report = site.fail_over_from(site.life, site.state.position.index, words=words, backups=backups)
 
+    assert any(note.startswith("Lost: the changes") for note in notes) == stays_reverted, notes
+    assert not [note for note in notes if "can't be read" in note]
     kept = [(row["caller"], row["kind"], row["subject"]) for row in report["kept_revocations"]]
     assert kept == [("op", "user_disabled", "ben")], "revocations: nobody has made these"
     assert site.is_enabled("anna")

@@ -80,6 +80,13 @@ def test_applications_recipients_and_destinations_stay_removed(site, answer):
         assert b"# Our own" in site_file(site.state)
 
 
+def test_the_removal_of_the_last_recipient_is_a_warning(site):
+    site.apply(f'recipients = ["{recipient_text(new_recovery_key(os.urandom).recipient)}"]')
+    site.mark()
+    site.apply()
+    assert "no recovery key opens new backups" in str(site.go_back()["warnings"])
+
+
 def test_a_replaced_server_comes_with_its_password(site):
     site.apply(MAIL)
     site.mark()

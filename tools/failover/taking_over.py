@@ -160,7 +160,7 @@ def _describe_consequences(
     )
     yield (
         "Recovery codes and bypasses become invalid, counter-based tokens skip ahead, and time-based tokens pause for"
-        " about two minutes."
+        " one to three minutes."
     )
     if options.stopped_ms is not None:
         yield (

@@ -216,9 +216,10 @@ UndoRevocationsOption = Annotated[
     list[str] | None,
     typer.Option(
         "--undo-revocations-by",
-        help="Undo the later revocations of this caller, such as hr, key/hr, person/anna, unknown or all. May be"
+        help="Undo the later revocations of this caller, such as hr, key/hr, person/anna, unknown or all, or only"
+        " those of one kind, as in hr:user_deleted. A reported loss stays unless phone_lost or all is named. May be"
         " repeated.",
-        metavar="CALLER",
+        metavar="CALLER[:KIND]",
         show_default=False,
     ),
 ]

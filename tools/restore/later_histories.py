@@ -50,7 +50,7 @@ from cluster.state.members import reads as member_reads
 from cluster.state.members.origins import TakenLine
 from cluster.state.members.records import Member, Reached
 from cluster.state.rekeyed_state import mark_secrets
-from cluster.state.restored_state import Options, Successor, reincarnate
+from cluster.state.restored_state import Options, Successor, reincarnate, with_upgraded_records
 from datastore.header import header_of
 from datastore.recipients import OpeningKeys
 from tools.output import Output
@@ -386,7 +386,7 @@ class _LaterHistoryScan:
         inherited = None
         if fork is not None and fork is not self._recovered.copy:
             inherited = _apply_restore(fork.state, keeps_codes=False)
-        return list_undone(last, self._restored_state, inherited, parted_ms, known)
+        return list_undone(with_upgraded_records(last), self._restored_state, inherited, parted_ms, known)
 
     @cached_property
     def _restored_state(self) -> State:

@@ -16,9 +16,6 @@ from tools.restore.report_form import Report, Task
 from tools.restore.statements import MANUAL, Document
 
 DETAILS_FILE: Final = "restore-report.txt"
-KEEP_FORMER_NODES_OFF: Final = Task(
-    "Stop any former node that is still running. Those that are off are fenced when they return."
-)
 SEE_MANUAL: Final = Task(f"Run `watchword status`, and see {MANUAL}.")
 
 
@@ -51,6 +48,13 @@ def list_later_tasks(
         yield Task("This node has a new address:", items=address_changes)
     yield from statements.list_code_tasks(document)
     yield SEE_MANUAL
+
+
+def make_stopping_task(document: Document) -> Task:
+    """A restore beside a running site, or after a break-in, sends the former nodes no notice."""
+    if document.get("fences_former_nodes"):
+        return Task("Stop any former node that still runs. One that is off is fenced on return.")
+    return Task("Keep users away from the former nodes. This restore doesn't fence them.")
 
 
 def make_authenticity_task(document: Document) -> Task:
@@ -96,22 +100,25 @@ def build_node_report(
     with_recovery_key: bool,
 ) -> Report:
     """Build the report of a restore with --dir, which starts nothing."""
-    facts = [*statements.describe_data(document), statements.describe_backups(document), *further_facts]
+    is_backed_up = bool(plan.tables or plan.inherited_backups)
+    facts = [*statements.describe_data(document)]
+    if plan.inherited_backups or document["backup_folder"]:
+        facts.append(statements.describe_backups(document))
+    facts += further_facts
     if document["profile"]:
         facts.append(f"A new profile is {document['profile']}.")
-    tasks = [KEEP_FORMER_NODES_OFF]
+    tasks = [make_stopping_task(document)]
     if with_recovery_key:
         tasks.append(make_authenticity_task(document))
     tasks.append(Task("Start the node:", commands=[_start_command(plan, document["config"])]))
     tasks.append(
         Task(
-            "Restore on this machine only. Add each other node with a token from here, and an empty directory there:",
+            "Restore on this machine only. For each other node, run here and then there:",
             commands=[f"{program()} node invite", join_line()],
         )
     )
-    is_backed_up = bool(plan.tables or plan.inherited_backups)
     if not is_backed_up and not document["backup_folder"]:
-        tasks.append(Task("Nothing is backed up until you add the table [backups] to the node's configuration."))
+        tasks.append(Task("Nothing is backed up until you add [backups] to the node's configuration."))
     elif not is_backed_up:
         tasks.append(Task("Nothing is backed up unless this machine's agent is running."))
     # A backup lacks the names that were given with --host.

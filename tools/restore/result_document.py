@@ -76,6 +76,7 @@ def build_restore_document(
         "bypasses": [{"user": user, "until": until_ms} for user, until_ms in closed.bypasses],
         "one_time_codes": "kept" if plan.options.keep_one_time_codes else "closed",
         "former_nodes": closed.former_members,
+        "fences_former_nodes": plan.options.failover or plan.options.sends_notice,
         "invitations": closed.invitations,
         "leases": closed.leases,
         "migrated": list(closed.migrated),

@@ -51,7 +51,7 @@ def describe_revocations(document: Document) -> Iterator[str]:
     kept = document["kept_revocations"]
     undone = document["undone_revocations"]
     yield from list_counts(
-        "Later revocations that stay in force (--undo-revocations-by CALLER undoes them):",
+        "Later revocations in force (--undo-revocations-by CALLER[:KIND] undoes them):",
         [row for row in kept if not row["may_be_forged"]],
     )
     yield from list_counts(
@@ -84,7 +84,7 @@ def describe_loss(document: Document) -> str:
         return "the later changes and sign-ins. There is no later state to list them from."
     if document["source"]["unrecognized"]:
         return "any later changes. No recognized file has some, but the files below may."
-    return "any changes that never reached the source, which has no later data."
+    return "what never reached the source, which has no later data."
 
 
 def describe_backups(document: Document) -> str:
@@ -140,7 +140,7 @@ def _shorten(lines: Sequence[str], file: str | None) -> list[str]:
 def list_change_tasks(document: Document, file: str | None = None) -> Iterator[Task]:
     """Name the undone changes that the operator may want again. With a `file` that lists all, lists are short."""
     if document["undone"] is None:
-        yield Task("Repeat any later changes that your own records show, above all where access was ended.")
+        yield Task("Repeat any later changes that your own records show, above all revocations.")
         return
     if doubtful := [describe_row(row) for row in document["undone_revocations"] if row["may_be_forged"]]:
         yield Task("These revocations are not in force. Repeat those that are genuine:", items=_shorten(doubtful, file))
@@ -199,7 +199,7 @@ def describe_codes(document: Document) -> Iterator[str]:
         one_time_codes.append(f"bypass codes ({plurals.counted(users, 'user')})")
     if one_time_codes:
         is_kept = document["one_time_codes"] == "kept"
-        state = "STILL VALID, including those that were used since" if is_kept else "invalid"
+        state = "STILL VALID, unless later data shows them as used or revoked" if is_kept else "invalid"
         yield f"{' and '.join(one_time_codes).capitalize()} are {state}."
 
 

@@ -10,8 +10,13 @@ from cluster.node.restore.damage import count_rest
 from cluster.node.restore.plan import RestorePlan
 from cluster.node.restore.restored_node import Restoration, restore_in_memory, write_restored
 from cluster.node.restore.revocations.choice import parse_answer
+from cluster.node.restore.revocations.model import Kind
 from cluster.node.storage.replay import Until
+from cluster.services.core.slices import run_at_once
+from cluster.services.rules import rejected_front_ends
+from cluster.services.site.stored_file import site_file
 from cluster.state.clients.reads import operators
+from cluster.state.core import features
 from cluster.state.restored_state import Options
 from datastore.files import RealFiles
 from tools.install.kits import CLIENT_PREFIX
@@ -28,7 +33,7 @@ from tools.restore.restore_keys import RestoreKeys
 from tools.restore.restore_report import build_dry_run_report
 from tools.restore.result_document import LISTED_MAX
 from tools.restore.revocation_counts import describe_row, rows_of
-from tools.restore.site_folder import backup_folder_of
+from tools.restore.site_folder import backup_folder_of, backups_table
 from tools.times import moment
 
 
@@ -127,6 +132,22 @@ def check_result(prepared: PreparedRestore, plan: RestorePlan, restoration: Rest
         if restoration.closed.ran_until_ms:
             why = f"the old site was still running at {moment(restoration.closed.ran_until_ms)}"
         yield f"--stopped-at is ignored, because {why}; time-based tokens wait as usual"
+    yield from _warn_of_site(prepared, plan, restoration)
+
+
+def _warn_of_site(prepared: PreparedRestore, plan: RestorePlan, restoration: Restoration) -> Iterator[str]:
+    before = prepared.recovered.state
+    if before.identity.command_version < features.KNOWN_APPLICATIONS:
+        # The counts of sign-ins end at the recovery point, which may be long ago.
+        prediction = rejected_front_ends.warn_of_restore(restoration.state, before.position.stamp_ms)
+        for warning in run_at_once(prediction):
+            yield f"{warning.text}; {rejected_front_ends.REMEDY}"
+    has_removal = any(each.kind is Kind.RECIPIENT_REMOVED for each in prepared.choice.kept)
+    if has_removal and not backups_table(site_file(restoration.state)).get("recipients"):
+        yield (
+            "all backup recipients were removed later, so no recovery key opens new backups; make a kit with"
+            " `watchword kit create`, or add your key to backups.recipients"
+        )
     folder = backup_folder_of(restoration.state)
     last = max((end for end in prepared.later.ends if end.is_of_site), key=lambda end: end.stamp_ms, default=None)
     if last and last.is_proven and last.folder not in {None, folder} and plan.options.trial is None:
@@ -143,7 +164,7 @@ def write_node(plan: RestorePlan, restoration: Restoration, output: Output, now_
 
 
 def end_dry_run(arguments: RestoreArguments, document: dict[str, Any], output: Output) -> int:
-    of_node = dict.fromkeys(("incarnation_id", "member_id", "config", "profile", "kek"))
+    of_node = dict.fromkeys(("incarnation_id", "member_id", "config", "profile", "kek", "fences_former_nodes"))
     output.answer(document | of_node | {"dry_run": True})
     may_state_stop = arguments.stopped_ms is None and not (arguments.after_break_in or arguments.although_running)
     print_report(build_dry_run_report(document, may_state_stop=may_state_stop), output)

@@ -30,10 +30,10 @@ from tools.restore.report_form import Report, Task, print_report
 from tools.restore.restore_keys import RestoreKeys, keys_for_restore
 from tools.restore.restore_report import (
     DETAILS_FILE,
-    KEEP_FORMER_NODES_OFF,
     has_moved,
     list_later_tasks,
     make_authenticity_task,
+    make_stopping_task,
     write_details,
 )
 from tools.restore.statements import describe_backups, describe_data
@@ -107,7 +107,7 @@ def _build_report(host: Host, arguments: RestoreArguments, record: _RestoreRecor
     document = record.document
     details = host.node / DETAILS_FILE
     file = str(details) if exists(details) else None
-    tasks = [KEEP_FORMER_NODES_OFF if host.container else STOP_FORMER_NODES]
+    tasks = [make_stopping_task(document) if host.container else STOP_FORMER_NODES]
     if arguments.recovery_key:
         tasks.append(make_authenticity_task(document))
     tasks.append(started.joining)

@@ -9,7 +9,8 @@ from typing import Final
 
 from cluster.services.rules.population import Sides
 from cluster.services.rules.review import format_names
-from cluster.services.site.file_facts import display_name_of
+from cluster.services.site.file_facts import display_name_of, display_names_in
+from cluster.services.site.stored_file import site_file
 from cluster.state.apply import State
 from cluster.state.core.names import fold_name
 from cluster.state.core.results import ACCEPTANCES, Reason
@@ -21,7 +22,7 @@ from watchword.v1.rules_pb2 import RuleWarning
 
 REJECTED_HOURS: Final = 24  # how long a rejected front end stays a problem
 _UNNAMED: Final = "(no name)"
-_REMEDY: Final = "let each send the name of a known application, or list its name in a rule (docs/rules.md)"
+REMEDY: Final = "let each send the name of a known application, or list its name in a rule (docs/rules.md)"
 
 
 def warn_of_change(sides: Sides, now_ms: int) -> Generator[None, None, list[RuleWarning]]:
@@ -37,6 +38,16 @@ def warn_of_change(sides: Sides, now_ms: int) -> Generator[None, None, list[Rule
     if was_restricted:
         names &= before.known_names
     return list(_warnings(names))
+
+
+def warn_of_restore(state: State, now_ms: int) -> Generator[None, None, list[RuleWarning]]:
+    """The same for the restored data of a release that accepted unknown applications."""
+    index = state.access_rules
+    if not unknown_applications.is_site_restricted(state, index, now_ms):
+        return []
+    recent = yield from _find_names(state, ACCEPTANCES, tallies.HOURS_KEPT, now_ms)
+    names = recent.difference(map(fold_name, display_names_in(site_file(state)).values()))
+    return list(_warnings({name for name in names if not unknown_applications.is_known(state, index, name)}))
 
 
 def _warnings(names: Collection[str]) -> Iterator[RuleWarning]:
@@ -60,7 +71,7 @@ def find_problems(state: State, now_ms: int) -> Generator[None, None, list[SiteP
     if not unknown:
         return []
     listed = format_names([name or _UNNAMED for name in unknown])
-    text = f"front ends that name an unknown application, {listed}, were rejected: {_REMEDY}"
+    text = f"front ends that name an unknown application, {listed}, were rejected: {REMEDY}"
     return [warning("unknown_application", text)]
 
 
