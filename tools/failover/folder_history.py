@@ -5,6 +5,7 @@ The folder has later entries if the node was behind. After all nodes were revert
 
 from collections.abc import Iterator
 
+from cluster.node.restore.source import NODE
 from cluster.state.members.foreign_entries import foreign_entry
 from tools.restore.preparation import PreparedRestore
 from tools.restore.revocation_counts import rows_of
@@ -25,6 +26,8 @@ def describe_later_data(prepared: PreparedRestore) -> Iterator[str]:
                 f"Lost: the changes from {moment(foreign.parted_ms)} to {moment(end.stamp_ms)} that only the backup"
                 " folder has, apart from revocations."
             )
+        elif own.kind != NODE and end.incarnation == own.identity.incarnation_counter:
+            yield "Lost: what was changed on the reverted nodes since the snapshots, apart from revocations."
         else:
             yield (
                 f"Lost: the changes of incarnation {end.incarnation} up to {moment(end.stamp_ms)} that the backup"
