@@ -34,8 +34,8 @@ from cluster.state.users.commands import (
     SetMembership,
 )
 from cluster.state.users.records import NOBODY, USER_DETAILS, USERS
+from tests.recovery.managed_site import CONNECTOR, KEEP, UNDO_SCRIPT, Site, callers_of
 from tests.recovery.revoking_site import OPERATOR, PHONE, SCRIPT, YEAR_S
-from tests.recovery.test_revocations import CONNECTOR, KEEP, UNDO_SCRIPT, Site, callers_of
 
 ROW = (("enabled", "1"), ("group", "payroll"), ("phone", PHONE))
 SECRET = bytes(range(20))

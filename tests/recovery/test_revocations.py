@@ -5,7 +5,6 @@ import os
 import shutil
 
 import pytest
-from msgspec import msgpack
 
 from cluster.node.configuration.options import BackupOptions, load_configuration
 from cluster.node.restore.revocations.model import Kind
@@ -13,19 +12,16 @@ from cluster.node.storage.replay import Until
 from cluster.services.site.stored_file import site_file
 from cluster.state.clients.commands import AcquireLease, RevokeClient
 from cluster.state.clients.reads import issuing_key, operators
-from cluster.state.core.parts import content_of
 from cluster.state.core.records import Role
 from cluster.state.invariants import find_violations
 from cluster.state.mail.records import MAILS
 from cluster.state.restored_state import Options
 from cluster.state.rules import permitted
-from cluster.state.rules.commands import PutMemberships, ReportGroups
 from cluster.state.rules.known_groups import Membership
-from cluster.state.rules.records import Action, GroupReport, Rule
+from cluster.state.rules.records import Action, Rule
 from cluster.state.sign_in.records import PINS
-from cluster.state.site import revisions
-from cluster.state.site.commands import ActivateSite, RemoveMachine, SetMachine
-from cluster.state.site.records import MACHINES, SECRETS, FactsWithPrograms
+from cluster.state.site.commands import RemoveMachine, SetMachine
+from cluster.state.site.records import MACHINES
 from cluster.state.staff.commands import SetScopedRole, SetUserRole
 from cluster.state.staff.records import STAFF
 from cluster.state.tokens import restorable_tokens
@@ -39,16 +35,15 @@ from cluster.state.users.commands import (
     DisableUser,
     EnableUser,
     ForgetUser,
-    Presence,
-    PutUser,
     RestoreUser,
 )
 from cluster.state.users.former_users import is_named
 from cluster.state.users.records import USERS
 from datastore.keys import new_kek
 from tests.recovery.aging_site import DAY
+from tests.recovery.managed_site import CONNECTOR, KEEP, UNDO_SCRIPT, Site, callers_of
 from tests.recovery.restored_site import JUMP
-from tests.recovery.revoking_site import OPERATOR, SCRIPT, STAFF_MEMBERS, YEAR_S, RevokingSite
+from tests.recovery.revoking_site import OPERATOR, SCRIPT, STAFF_MEMBERS, YEAR_S
 from tools.main import run
 from tools.output import Output
 from tools.restore import later_histories, revocation_counts, revocation_question
@@ -56,59 +51,10 @@ from tools.restore.offsite_fetcher import RecoveryTarget
 from tools.restore.preparation import Purpose, prepare
 from tools.restore.request import RestoreRequest
 
-CONNECTOR = "client/ldap"
-UNDO_SCRIPT = ("--undo-revocations-by", "script")
-KEEP = "--keep-revocations"
-
-
-class Site(RevokingSite):
-    def add_many(self, count=30):
-        names = [f"many-{number}" for number in range(count)]
-        for name in names:
-            self.commit(AddUser(name))
-        return names
-
-    def add_directory(self):
-        self.add_client("ldap", Role.CONNECTOR)
-        self.epoch = int(self.commit(AcquireLease("directory", 3_600_000), CONNECTOR).value)
-
-    def synchronize(self, name, account="1", former="", presence=Presence.ANY, **values):
-        change = PutUser(name, presence, tuple(values.items()), "directory", self.epoch, account, former_user_id=former)
-        self.commit(change, CONNECTOR)
-
-    def report_groups(self, **members):
-        groups = {name: tuple(group for group in members if name in members[group]) for name in ("zoe", "zack")}
-        self.commit(PutMemberships("directory", self.epoch, tuple(groups.items())), CONNECTOR)
-        reports = tuple(GroupReport(group, exists=True, members=len(names)) for group, names in members.items())
-        self.commit(ReportGroups("directory", self.epoch, reports), CONNECTOR)
-
-    def activate(self, options="", groups=(), client=OPERATOR):
-        line = f"permitted_groups = {json.dumps(groups)}\n" if groups else ""
-        file = (
-            f'[backups]\ndirectory = "{self.share}"\n[applications.vpn]\nkind = "radius"\nsecret = "secret:gateway"\n'
-        )
-        needs = {
-            "roles": {"radius": ["frontend"]},
-            "secrets": {"radius": ["gateway"]},
-            "uses": {"gateway": ["vpn"]},
-            "application_keys": {"radius": ["vpn"]},
-        }
-        parts = map(self.upload, ((file + options + line).encode(), json.dumps(needs).encode()))
-        facts = FactsWithPrograms(permitted={"vpn": groups} if groups else {})
-        self.commit(ActivateSite(revisions.head_of(self.state).revision, *parts), client, msgpack.encode(facts))
-
-    @property
-    def secret(self):
-        return content_of(self.state, self.state.read(SECRETS, b"gateway").parts)
-
 
 @pytest.fixture
 def site(tmp_path, monkeypatch, capsys):
     return Site(tmp_path, monkeypatch, capsys)
-
-
-def callers_of(rows):
-    return {(row["caller"], row["kind"], row["subject"]) for row in rows}
 
 
 def test_every_kind_has_words():

@@ -14,8 +14,8 @@ from cluster.state.site.commands import ActivateSite, RemoveSecret, SetSecret
 from cluster.state.site.records import NEEDS, SECRETS
 from datastore.recipients import new_recovery_key, recipient_text
 from frontends.site.services import validate_site_file
+from tests.recovery.managed_site import KEEP, UNDO_SCRIPT, callers_of
 from tests.recovery.revoking_site import OPERATOR, SCRIPT, RevokingSite
-from tests.recovery.test_revocations import KEEP, UNDO_SCRIPT, callers_of
 from tools.site.changes import needs_for
 
 VPN = '# The partner\n[applications.vpn]\nkind = "radius"\naddresses = ["192.0.2.1"]\nsecret = "secret:vpn"\n'

@@ -16,8 +16,8 @@ from cluster.services.core.slices import run_at_once
 from cluster.services.rules import rejected_front_ends
 from cluster.services.site.stored_file import site_file
 from cluster.state.clients.reads import operators
-from cluster.state.core import features
 from cluster.state.restored_state import Options
+from cluster.state.rules import unknown_applications
 from datastore.files import RealFiles
 from tools.install.kits import CLIENT_PREFIX
 from tools.long_work import exit_if_stalled
@@ -137,7 +137,7 @@ def check_result(prepared: PreparedRestore, plan: RestorePlan, restoration: Rest
 
 def _warn_of_site(prepared: PreparedRestore, plan: RestorePlan, restoration: Restoration) -> Iterator[str]:
     before = prepared.recovered.state
-    if before.identity.command_version < features.KNOWN_APPLICATIONS:
+    if not unknown_applications.is_enforced(before):
         # The counts of sign-ins end at the recovery point, which may be long ago.
         prediction = rejected_front_ends.warn_of_restore(restoration.state, before.position.stamp_ms)
         for warning in run_at_once(prediction):

@@ -29,6 +29,11 @@ def exclusion_of(reads: Reads, index: RuleIndex, application: str, now_ms: int) 
     return UnknownApplication(_NAME, action=Action.DENY, note=application)
 
 
+def is_enforced(reads: Reads) -> bool:
+    """Whether the data is of a release that refuses unknown applications."""
+    return command_version_of(reads) >= features.KNOWN_APPLICATIONS
+
+
 def is_known(reads: Reads, index: RuleIndex, application: str) -> bool:
     """Whether the site file or a rule has this name. A rule that only reports, or has ended, counts too."""
     if application in OWN_APPLICATIONS or application in index.applications.named:
