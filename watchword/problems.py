@@ -27,6 +27,7 @@ RECOVERY_HAS_SKIPPED: Final = "a restore or failover has skipped"  # the same, a
 NO_QUORUM: Final = "no_quorum"
 NO_NODE_SERVES: Final = "no_node_serves"
 NODE_AWAY: Final = "node_away"
+FENCE_WITHHELD: Final = "fence_withheld"
 UNKNOWN: Final = "problems_unknown"
 MACHINE_PROBLEMS_MAX: Final = 32  # in an agent's report
 ACCOUNT_REFUSED: Final = "refuses the account"  # how a directory connector reports its service account
@@ -125,8 +126,8 @@ def outage_of_nodes(answers: Answers) -> SiteProblem | None:
     statuses = [*current_statuses(answers).values()]
     if not (statuses and statuses[0].quorum):
         text = (
-            "a majority of the nodes is unreachable, so no user can sign in: start the nodes that are offline; only if"
-            " they are lost, run `watchword failover` on a remaining machine"
+            "a majority of the nodes is unreachable, so no user can sign in: start the nodes that are offline, or"
+            " let fenced ones rejoin; only if they are lost, run `watchword failover` on a remaining machine"
         )
         if closing := [endpoint for endpoint, answer in answers.items() if _closes_at_once(answer)]:
             text = (
@@ -270,7 +271,10 @@ def of_node(node: NodeStatus) -> Iterator[SiteProblem]:
         return warning(name, f"{node.id}: {text}", machine=node.id, since_ms=since_ms, of_node=True)
 
     for reported in node.problems:
-        yield node_warning(reported.name, reported.text, reported.since)
+        problem = node_warning(reported.name, reported.text, reported.since)
+        if reported.name == FENCE_WITHHELD:  # it may return with each restart, long after the former nodes are gone
+            problem.severity = SEVERITY_NOTICE
+        yield problem
     if node.events_failing:
         yield node_warning("events_failing", "the node cannot write its audit trail: see its log")
     archive = node.archive

@@ -43,7 +43,7 @@ from cluster.node.events.trail import DIRECTORY, TrailLimits
 from cluster.node.file_reloader import FileReloader
 from cluster.node.histories import fencing
 from cluster.node.histories.fence_files import read_fence, write_fence
-from cluster.node.histories.fence_rules import Fence, notice_of
+from cluster.node.histories.fence_rules import Fence
 from cluster.node.histories.notices import Notices
 from cluster.node.histories.pausing import Pausing
 from cluster.node.known_addresses import DnsWatch, keep_addresses
@@ -449,10 +449,7 @@ class Node:
             follow_authority(self._consensus, certificate, self._is_settled, self._backup_recipients, self._log),
             follow_site_names(self._consensus, certificate, self._views.is_ready),
             self._make_bootstrap_port().run(),
-            fencing.announce(
-                lambda: notice_of(self._consensus.state, self._clock.wall_ms(), self._notices.rivals),
-                lambda: self._consensus.links.client_tls,
-            ),
+            fencing.announce(self._notices.list_due, lambda: self._consensus.links.client_tls),
         )
         self._tasks = [self._loop.create_task(coroutine) for coroutine in coroutines]
         for task in self._tasks:
@@ -466,7 +463,7 @@ class Node:
     def _known_hosts(self) -> set[str]:
         """The needed hosts, the nodes that this one fences, and those that commands on this machine connect to."""
         state = self._consensus.state
-        _, fenced = notice_of(state, self._clock.wall_ms(), self._notices.rivals) or (None, ())
+        fenced = (peer for _, peers in self._notices.list_all() for peer in peers)
         clients = (each.client_address for each in member_reads.members(state).values())
         return self._needed_hosts() | {*map(host_of, (*clients, *fenced))}
 
@@ -593,7 +590,7 @@ class Node:
             self._consensus.observation.problems.set("dns_failing", dns.problem(self._needed_hosts()))
             self._consensus.observation.problems.set("disk_slow", self._consensus.syncing.problem())
             report_refusals(self._consensus)
-            self._notices.report_second_copy()
+            self._notices.report_problems()
             self._views.peer_problems.update()
 
     async def _write_data_file(self) -> None:

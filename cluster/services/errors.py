@@ -189,7 +189,7 @@ class ErrorKind(Enum):
     CATCHING_UP = _unavailable("this node is behind the other nodes and still catching up")
     CHECKING_BACKUPS = _unavailable("this node is checking its backup folder, after a start or a jump of its clock")
     CLUSTER_REVERTED = _unavailable(
-        "the cluster was reverted to an earlier state, and signs no user in",
+        "the cluster was reverted to an earlier state, or the site went on without it, so it signs no user in",
         advice="ask an operator to follow the advice of `watchword status`",
     )
     NOT_FILLED = _unavailable("this node has not received the cluster's current state yet", advice="ask another node")

@@ -26,7 +26,7 @@ from cluster.state.core.request_memory import CLIENTS, GENERATION_MS, REQUESTS
 from cluster.state.core.store import IDENTITY, SINGLE, TABLES, Table
 from cluster.state.members import origins
 from cluster.state.members.commands import RaiseWithMigration
-from cluster.state.members.failovers import new_failover
+from cluster.state.members.failovers import Fencing, new_failover
 from cluster.state.members.membership import members_of
 from cluster.state.members.records import (
     BACKUP_FOLDERS,
@@ -104,7 +104,8 @@ class Options:
 
     - `counter_jump`: how many codes each HOTP token skips, for each period in which codes may have been used unseen.
     - `keep_one_time_codes` is unsafe, because used recovery codes and bypasses would work again.
-    - With `failover`, the new cluster fences the former members, and the nodes at `further_peers`.
+    - With `failover`, the new cluster fences the former members, and the nodes at `further_peers`, but none
+      at `spared_peers`.
     - With `sends_notice`, a restore fences those of them that were down at its time.
     - With `trial`, it is only a rehearsal, and forgets the former machines.
     - `has_directories_apart` is for `migrations.upgrade_records`, and `lost_facts` for `site.lost_facts`.
@@ -125,6 +126,7 @@ class Options:
     line: origins.TakenLine = field(default_factory=origins.TakenLine)
     stopped_ms: int | None = None
     seen_running_ms: int = 0
+    spared_peers: tuple[str, ...] = ()
 
 
 @dataclass(slots=True)
@@ -315,8 +317,8 @@ class _StateConverter:
         if self._options.trial is not None:
             yield TRIAL.name, SINGLE, _encode(self._options.trial)
         if self._options.failover or self._options.sends_notice:
-            peers = self._options.further_peers
-            failover = new_failover(self._state, self._last_stamp_ms, successor.member, peers, self.now_ms)
+            fencing = Fencing(self._options.failover, self._options.further_peers, self._options.spared_peers)
+            failover = new_failover(self._state, self._last_stamp_ms, successor.member, fencing, self.now_ms)
             yield FAILOVER.name, SINGLE, _encode(failover)
         oldest_first = sorted(self._former_members, key=lambda key: (self._former_members[key].removed_ms, key))
         for key in oldest_first[-FORMER_MEMBERS_KEPT:]:

@@ -36,7 +36,7 @@ _ROWS = (
         "revert_holds_nothing",
         HELD,
         PauseWatch.holds_sign_ins,
-        "self.is_reverted or ",
+        "self.is_superseded or ",
         "",
         f"{_PAUSES}after_a_revert_all_nodes_hold_sign_ins_also_after_a_restart",
         "holds",

@@ -9,7 +9,6 @@ from dataclasses import dataclass
 
 import pytest
 
-from cluster.node.backup.archiver import AHEAD, SECOND_COPY
 from cluster.node.backup.backup_directory import OTHER_WRITER_MS
 from cluster.node.errors import DirectoryError
 from cluster.node.histories.choosing import HistorySelector
@@ -17,7 +16,7 @@ from cluster.node.restore.archive_source import recover_from_archive
 from cluster.node.restore.state_copy import RecoveredState
 from cluster.node.storage.replay import Until
 from cluster.raft.entries import stamp_of
-from cluster.services.problems.comparisons import find_record_problems
+from cluster.services.problems.comparisons import AHEAD, SECOND_COPY, find_record_problems
 from cluster.state.apply import State
 from cluster.state.members.foreign_entries import foreign_entry
 from cluster.state.members.records import Member

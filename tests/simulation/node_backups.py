@@ -14,6 +14,7 @@ from cluster.node.backup.problems import WorkProblems
 from cluster.node.backup.schedule import BackupSchedule
 from cluster.node.consensus.node_commands import NodeCommands
 from cluster.node.consensus.state_machine import StateMachineAdapter
+from cluster.node.histories.folder_search import FolderSearch
 from cluster.node.offload import SingleTaskWorker
 from cluster.node.problems import Problems
 from cluster.node.storage.opened_node import OpenedNode
@@ -114,6 +115,9 @@ class NodeBackups:
             node,
             archive_work,
             WorkProblems(problems, log, monotonic),
+            search=FolderSearch(
+                Mounted(mount, machine.files), BACKUPS, machine.founding.identity, lambda: process.own_keys.ring
+            ),
             interval_s=options.interval_s,
             monotonic=monotonic,
             log=log,

@@ -271,7 +271,7 @@ async def ask_for_problems(session: Session, answers: dict[str, Answer]) -> list
             found.append(away := warning(NODE_AWAY, "", machine=name))
         away.text = f"{name}, on this machine: {cause}"
     if not (explained or causes) and any(isinstance(answer, NoConnection) for answer in answers.values()):
-        advice = "if a node does not start, or its IP address has changed, run `watchword diagnose` on its machine"
+        advice = "if a node doesn't start, is fenced, or has a new IP address, run `watchword diagnose` on its machine"
         found.append(notice("diagnose", advice))
     return found
 

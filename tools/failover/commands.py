@@ -67,33 +67,49 @@ async def failover(
     lift: Annotated[
         bool, typer.Option("--lift", help="Instead, let this fenced node serve again, although a failover replaced it.")
     ] = False,
+    send_notice: Annotated[
+        bool,
+        typer.Option("--send-notice", help="Instead, let this restored node fence the former nodes after a pause."),
+    ] = False,
+    fence_all: Annotated[
+        bool, typer.Option("--fence-all", help="Also fence the nodes that a restore separates from this one.")
+    ] = False,
 ) -> ExitCode:
     """Continue on this machine after the majority of the nodes is gone.
 
     It says what is lost and what may be, asks, and starts a new cluster from this node's data, with this machine's
     services. Codes that may have been used stay closed, as after a restore. The old nodes are fenced as soon as they
     can be reached: they stop serving until `watchword rejoin`. A failover on a fenced node undoes a mistaken one.
+    Nodes that a restore separates from this one are fenced only if you confirm that, which --yes doesn't.
 
     It first continues with the later entries in the backup folder. That also holds after all nodes were reverted to
-    snapshots, unless --only-this-source keeps their present state. In any case, the later revocations stay in force.
+    snapshots, or the site went on without them, unless --only-this-source keeps their present state. In any case, the
+    later revocations stay in force.
 
     Use --stopped-at only if you know that the other nodes are off, and not just cut off from this one.
 
     Exit codes: 1 if you did not confirm, or if many revocations need an answer; 2 if the node in NODE_DIR is running.
 
-    With --json: what `watchword restore` answers, and "kept", the directory of the old files; with --lift {"lifted"}
+    With --json: what `watchword restore` answers, and "kept", the directory of the old files; with --lift {"lifted"};
+    with --send-notice {"notified"}
     """
     from cluster.node.restore.revocations.choice import parse_answer
     from tools.failover import taking_over
 
     if operator is not None and directory is None:
         raise InvalidArgument("--operator needs --dir", field="operator", advice="root gets a new profile by itself")
+    if lift and send_notice:
+        raise InvalidArgument("--lift and --send-notice exclude each other", advice="give only one of them")
     answer = parse_answer(undone_callers or (), keeps_all=keep_revocations or (yes and not undone_callers))
-    options = taking_over.FailoverOptions(counter_jump, only_this_source, answer, operator, parse_stop(stopped_at))
+    options = taking_over.FailoverOptions(
+        counter_jump, only_this_source, answer, operator, parse_stop(stopped_at), fence_all
+    )
 
     async def work(place: LocalNode) -> ExitCode:
         if lift:
             return taking_over.lift_fence(place, session, yes=yes)
+        if send_notice:
+            return taking_over.order_notice(place, session, yes=yes)
         return await taking_over.fail_over(place, session, options, yes=yes)
 
     return await _run_on_node(directory, session, work)

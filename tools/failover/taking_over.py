@@ -7,11 +7,15 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
+import msgspec
+
 from agent.machine.host import NODE
 from agent.machine.service import start_command
 from cluster.node.clock import system_wall_ms
+from cluster.node.errors import DataRefusedError
 from cluster.node.histories import fence_files
 from cluster.node.histories.fence_rules import plan_takeover
+from cluster.node.histories.pause_file import change_pauses
 from cluster.node.restore.plan import RestorePlan
 from cluster.node.restore.restored_node import PROFILE_FILE, restore
 from cluster.node.restore.revocations.choice import Answer
@@ -21,8 +25,10 @@ from cluster.state.members import reads as member_reads
 from cluster.state.members.records import FAILOVER
 from cluster.state.restored_state import Options
 from datastore.files import RealFiles
+from datastore.header import incarnation_name
 from datastore.recipients import OpeningKeys
 from tools.failover import after_revert
+from tools.failover.fenced_nodes import FencedNodes, list_fenced_nodes
 from tools.failover.folder_history import describe_later_data
 from tools.failover.local_node import LocalNode
 from tools.output import ExitCode, Output, command_line
@@ -52,6 +58,7 @@ class FailoverOptions(NamedTuple):
     answer: Answer
     operator: str | None
     stopped_ms: int | None
+    fences_all: bool = False
 
 
 async def fail_over(place: LocalNode, session: Session, options: FailoverOptions, *, yes: bool) -> ExitCode:
@@ -68,8 +75,10 @@ async def fail_over(place: LocalNode, session: Session, options: FailoverOptions
         place.stop()
         try:
             place.check_ports()
-            prepared, options = _prepare(place, options, output)
-            consequences = _describe_consequences(place, prepared.recovered, others, options)
+            own = place.read_state()
+            prepared, options = _prepare(place, own, options, output)
+            fenced = _choose_fenced_nodes(place, own, prepared, others, options, output, yes=yes)
+            consequences = _describe_consequences(place, prepared.recovered, others, options, fenced)
             for line in (*describe_later_data(prepared), *consequences):
                 output.note(line)
             for warning in prepared.warnings:
@@ -85,7 +94,7 @@ async def fail_over(place: LocalNode, session: Session, options: FailoverOptions
             return ExitCode.REJECTED
     with place.lock_directory():
         if prepared is not None:
-            document = _write_new_files(place, session, prepared, others, options)
+            document = _write_new_files(place, session, prepared, others, options, fenced)
         kept = place.replace_files()
     await place.start()
     document |= {"kept": str(kept), "config": str(place.node.path)}
@@ -95,8 +104,10 @@ async def fail_over(place: LocalNode, session: Session, options: FailoverOptions
     return ExitCode.OK
 
 
-def _prepare(place: LocalNode, options: FailoverOptions, output: Output) -> tuple[PreparedRestore, FailoverOptions]:
-    """Read the node's state, and continue from it like a restore. The returned options name who gets a profile."""
+def _prepare(
+    place: LocalNode, own: RecoveredState, options: FailoverOptions, output: Output
+) -> tuple[PreparedRestore, FailoverOptions]:
+    """Continue from the node's state like a restore. The returned options name who gets a profile."""
     directory = place.node.directory
     request = RestoreRequest(
         directory,
@@ -106,12 +117,38 @@ def _prepare(place: LocalNode, options: FailoverOptions, output: Output) -> tupl
         is_only_source=options.only_this_source,
         answer=options.answer,
     )
-    request, recovered = after_revert.choose_source(request, place.read_state(), output)
+    request, recovered = after_revert.choose_source(request, own, output)
     prepared = prepare_failover(request, recovered, output, system_wall_ms())
     if place.host is not None:
         return prepared, options
     operator, warnings = choose_operator(options.operator, prepared)
     return replace(prepared, warnings=(*prepared.warnings, *warnings)), options._replace(operator=operator)
+
+
+def _choose_fenced_nodes(
+    place: LocalNode,
+    own: RecoveredState,
+    prepared: PreparedRestore,
+    others: list[GetStatusResponse],
+    options: FailoverOptions,
+    output: Output,
+    *,
+    yes: bool,
+) -> FencedNodes:
+    """Name the nodes that a restore separates from this one, and ask whether to fence them too."""
+    fence = fence_files.read_fence(place.node.directory)
+    fenced = list_fenced_nodes(own.state, prepared.recovered.state, fence, others, str(place.node.peer))
+    if not fenced.separated:
+        return fenced
+    output.note(
+        f"The nodes at {', '.join(fenced.separated)} belong to another incarnation, as after a restore. If this node is"
+        " a practice copy, they may be the live site."
+    )
+    if options.fences_all or (not yes and ask_to_confirm("Fence them too, even if they are serving?", yes=False)):
+        output.note("They will be fenced too.")
+        return fenced.with_separated()
+    output.note("This failover doesn't fence them. To do that, add --fence-all.")
+    return fenced
 
 
 def _restart_node(place: LocalNode) -> None:
@@ -135,7 +172,11 @@ async def _ask_for_statuses(place: LocalNode, session: Session) -> list[GetStatu
 
 
 def _describe_consequences(
-    place: LocalNode, recovered: RecoveredState, others: list[GetStatusResponse], options: FailoverOptions
+    place: LocalNode,
+    recovered: RecoveredState,
+    others: list[GetStatusResponse],
+    options: FailoverOptions,
+    fenced: FencedNodes,
 ) -> Iterator[str]:
     name = place.node.options.name
     position = recovered.state.position
@@ -145,9 +186,10 @@ def _describe_consequences(
         f" {duration(max(0, system_wall_ms() - position.stamp_ms))} ago."
     )
     if fence := fence_files.read_fence(place.node.directory):
+        fate = "is not stopped" if fence.notice.peer_address in fenced.separated else "stops in turn"
         yield (
             f"Lost: all changes in the cluster that {fence.notice.name} began at {moment(fence.notice.at_ms)}."
-            " That cluster stops in turn."
+            f" That cluster {fate}."
         )
     for status in others:
         if status.incarnation.id == recovered.identity.incarnation_id and status.node.last_index > position.index:
@@ -174,8 +216,11 @@ def _describe_consequences(
         )
     elif fence is None and recovered.state.count(FAILOVER) and not failovers.is_from_restore(recovered.state):
         yield f"warning: {name} has already failed over, and is the only node. Another failover is not needed."
-    if working := [status.node.id for status in others if status.quorum]:
-        yield f"warning: {', '.join(working)} can be reached and can sign users in. A failover stops that cluster."
+    working = [status.node for status in others if status.quorum]
+    if stopped := [node.id for node in working if node.peer_address not in fenced.separated]:
+        yield f"warning: {', '.join(stopped)} can be reached and can sign users in. A failover stops that cluster."
+    if spared := [node.id for node in working if node.peer_address in fenced.separated]:
+        yield f"warning: {', '.join(spared)} can sign users in, and will go on. Don't let users reach both clusters."
 
 
 def _write_new_files(
@@ -184,6 +229,7 @@ def _write_new_files(
     prepared: PreparedRestore,
     others: list[GetStatusResponse],
     options: FailoverOptions,
+    fenced: FencedNodes,
 ) -> dict[str, Any]:
     recovered = prepared.recovered
     fence = fence_files.read_fence(place.node.directory)
@@ -196,7 +242,7 @@ def _write_new_files(
         fence,
         fence_files.read_lifted_fences(place.node.directory),
         known_numbers,
-        (node.peer_address for status in others for node in (status.node, *status.peers) if node.peer_address),
+        fenced.peers,
     )
     keks = place.load_keys()
     kek_id = member_reads.key_status(recovered.state, keks[0].id).kek_id
@@ -211,6 +257,7 @@ def _write_new_files(
             options.counter_jump,
             failover=True,
             further_peers=planned.further_peers,
+            spared_peers=fenced.separated,
             stopped_ms=options.stopped_ms,
             seen_running_ms=now_ms if others else 0,
         ),
@@ -279,8 +326,38 @@ def lift_fence(place: LocalNode, session: Session, *, yes: bool) -> ExitCode:
         return ExitCode.REJECTED
     place.stop()
     with place.lock_directory():
+        incarnation = incarnation_name(fence.notice.counter, fence.notice.incarnation_id)
+        with contextlib.suppress(DataRefusedError):  # the node may then hold sign-ins, and says so
+            change_pauses(place.node.directory, lambda pauses: pauses.with_lifted(incarnation))
         fence_files.lift_fence(place.node.directory, fence)
     _restart_node(place)
     state = "The node is running again." if place.host else "Start the node."
     session.output.answer({"lifted": fence.notice.counter}, f"The fence is lifted. {state}")
+    return ExitCode.OK
+
+
+def order_notice(place: LocalNode, session: Session, *, yes: bool) -> ExitCode:
+    """Let a restored node send the notice that it withholds after a pause."""
+    session.output.note(
+        "This node will fence the former nodes that were down at the time of its restore, even if they have served"
+        " since. What they have accepted since then is lost, until `watchword rejoin` offers their revocations."
+    )
+    if not ask_to_confirm("Is this the site that is in use?", yes):
+        session.output.note("Nothing was changed.")
+        return ExitCode.REJECTED
+    place.stop()
+    try:
+        with place.lock_directory():
+            restore = failovers.find_restore(place.read_state().state)
+            if restore is None:
+                raise FailedPrecondition(
+                    "this node has no notice of a restore to send", advice="to stop other nodes, omit --send-notice"
+                )
+            now_ms = system_wall_ms()
+            change_pauses(place.node.directory, lambda old: msgspec.structs.replace(old, notice_ordered_ms=now_ms))
+    finally:
+        _restart_node(place)
+    state = "The node is running again." if place.host else "Start the node within an hour."
+    text = f"The notice goes to {', '.join(restore.peers)} until the node's next pause. {state}"
+    session.output.answer({"notified": list(restore.peers)}, text)
     return ExitCode.OK

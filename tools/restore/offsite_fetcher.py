@@ -21,7 +21,7 @@ from agent.offsite import names
 from agent.offsite.access import Stored
 from agent.offsite.listing import Copies, Copy, group_by_incarnation
 from agent.offsite.store import Store
-from cluster.node.backup.log_positions import LogFile, read_archive_points, read_backup_points
+from cluster.node.backup.log_positions import LogFile, read_archive_points, read_backup_points, read_origins
 from cluster.node.errors import DataRefusedError
 from cluster.node.histories.choosing import (
     NO_CHOICE,
@@ -32,7 +32,6 @@ from cluster.node.histories.choosing import (
     limit_to_origin,
 )
 from cluster.node.histories.history import History, histories_of
-from cluster.node.restore.survey import read_origins
 from cluster.node.storage.replay import EVERYTHING, Until
 from cluster.state.core.digest import hash_to_show
 from datastore.archive import archive_name, parse_archive_name
@@ -262,7 +261,9 @@ class OffsiteFetcher:
             if backup is not None
         ]
         if said.counter > 1:
-            incarnation = replace(incarnation, origins=read_origins(self._files, backups, self._trusted))
+            incarnation = replace(
+                incarnation, origins=read_origins(self._files, (each.path for each in backups), self._trusted)
+            )
         incarnation = replace(incarnation, began_ms=copies.first_ms)
         bundles = copies.bundles(newest.said.last, newest.said.created_s)
         histories = histories_of(incarnation, [*{*backups, *self._fetch_archive_files(bundles, newest.identity)}])

@@ -3,7 +3,7 @@
 The leader writes. Every other node also lists the directory, and takes over if nothing new arrives for a while: the
 leader's mount may be gone, or each node may have its own directory. Nodes write only entries that they have applied, so
 the files of two nodes agree and a change of leader needs no handover. Nothing is written before `own_history_check` has
-found that the files are this cluster's own.
+found that the files are this cluster's own, and `other_use_check` that the site didn't go on in another incarnation.
 
 Archiving never delays a sign-in and never stops the node. Entries that cannot be archived stay in the journal's memory,
 up to a limit (`consensus.compaction`).
@@ -27,13 +27,16 @@ from cluster.node.backup.problems import (
     describe_hanging_folder,
     is_disk_full,
 )
-from cluster.node.histories.pause_watch import FolderFinding
+from cluster.node.histories.folder_search import FolderSearch, OtherUses, Question
+from cluster.node.histories.other_use_check import OtherUseCheck
+from cluster.node.histories.pause_watch import FolderFinding, FormerNodes
 from cluster.node.offload import SingleTaskWorker
-from cluster.services.problems.comparisons import AHEAD, explain_foreign_entry
+from cluster.services.problems.comparisons import AHEAD, SECOND_COPY, explain_foreign_entry
 from cluster.state.apply import State
 from cluster.state.members.commands import RecordForeignHistory
 from cluster.state.members.foreign_entries import foreign_entry
 from cluster.state.members.origins import origins_of
+from cluster.state.members.other_uses import find_successor
 from datastore.archive import ArchiveSummary
 from datastore.backups.retention import DatedBackup
 from datastore.datafile import Pause, no_pause
@@ -43,7 +46,6 @@ from datastore.segment import JournalEntry
 # Names of problems in `watchword status`.
 FAILING: Final = "archive_failing"
 HANGING: Final = "archive_hanging"
-SECOND_COPY: Final = "second_copy"
 SUSPECT: Final = "archive_doubted"
 # Seconds between two listings of the directory, for a follower and for the leader.
 LIST_S: Final = 5.0
@@ -87,6 +89,7 @@ class Archiver:
         work: SingleTaskWorker,
         problems: WorkProblems,
         *,
+        search: FolderSearch,
         interval_s: float,
         monotonic: Callable[[], float],
         log: FilteringBoundLogger,
@@ -111,6 +114,8 @@ class Archiver:
         self._took_over = False
         self._writes_fail = False
         self._continuity = OwnHistoryCheck(applied, monotonic)
+        self._search = search
+        self._other_uses = OtherUseCheck(applied, monotonic)
         self._parted_ms: int | None = None  # when this log and the folder's foreign files went separate ways
         self._logged_gap = (0, 0)
         self._idle = IdleEntries(lambda: applied.state, applied.stamp_after)
@@ -150,6 +155,7 @@ class Archiver:
                 self._problems.set(HANGING, describe_hanging_folder(self._directory.path))
             return
         now = self._monotonic()
+        self._other_uses.tick()
         if foreign_entry(self._applied.state) is not None:
             self._problems.clear(AHEAD)
         else:
@@ -193,20 +199,31 @@ class Archiver:
 
     @property
     def is_stopped(self) -> bool:
-        """Whether this node or another one has found foreign entries. Nothing is written or pruned from then on."""
-        return self._continuity.foreign is not None or foreign_entry(self._applied.state) is not None
+        """Whether a node has found foreign entries, or that the site went on. Nothing is written or pruned then."""
+        state = self._applied.state
+        return self._continuity.foreign is not None or foreign_entry(state) is not None or bool(find_successor(state))
 
     def is_own_since(self, at: float) -> bool:
         """Whether a listing that began at this time or later has found only own files. If none has begun, one will."""
+        return self._has_only_own_files_since(at) and not self._other_uses.may_lead_to_hold
+
+    def _has_only_own_files_since(self, at: float) -> bool:
+        return self._is_listed_since(at) and self._continuity.is_own and not self.is_stopped
+
+    def _is_listed_since(self, at: float) -> bool:
         if self._listed_at < at:
             self.list_again()
-        return self._seen_at >= at and self._continuity.is_own and not self.is_stopped
+        return self.seen is not None and self._seen_at >= at
 
     def judge_folder_since(self, at: float) -> FolderFinding:
         """What a listing that began at this time or later has found. If none has begun, one will."""
-        if self.is_own_since(at):
+        if self._has_only_own_files_since(at) and not self._other_uses.list_unrecorded():
             return FolderFinding.OWN
         return FolderFinding.UNDECIDED if self._seen_at >= at else FolderFinding.NOT_LISTED
+
+    def judge_former_nodes_since(self, at: float) -> FormerNodes:
+        """What such a listing shows about the nodes that a restore has replaced."""
+        return self._other_uses.judge_former_nodes() if self._is_listed_since(at) else FormerNodes.NOT_LISTED
 
     def _report_foreign_entry(self, foreign: LogPoint, now: float) -> None:
         """Tell the cluster about a foreign entry. Until all nodes know that command, only this node reports it.
@@ -265,17 +282,21 @@ class Archiver:
         base_index = self._applied.base_index
         applied_index = self._applied.applied_index
         self._listed_at = now
-        self._work.begin(
-            lambda: self._directory.read_contents(base_index, applied_index, self._pause),
-            lambda seen: self._on_listing(seen, applied_index, now),
-            self._on_failure,
-        )
+        question = Question.from_state(self._applied.state)
 
-    def _on_listing(self, seen: DirectoryContents, applied_index: int, began_at: float) -> None:
+        def read() -> tuple[DirectoryContents, OtherUses]:
+            seen = self._directory.read_contents(base_index, applied_index, self._pause)
+            return seen, self._search.search(question, self._pause) if question else OtherUses()
+
+        self._work.begin(read, lambda found: self._on_listing(*found, applied_index, now), self._on_failure)
+
+    def _on_listing(self, seen: DirectoryContents, uses: OtherUses, applied_index: int, began_at: float) -> None:
         """Process a directory listing. `applied_index` is this node's applied index when the listing began."""
         before = self.seen
         self.seen = seen
         self._seen_at = began_at
+        self._other_uses.found = uses
+        self._other_uses.tick()
         self._continuity.judge_listing(seen.ends)
         self._report_other_writers(seen.other_writers)
         is_current = self.extend_over_idle_entries(seen.tip) >= applied_index

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final
 
 from structlog.typing import FilteringBoundLogger
 
-from cluster.node.backup.archiver import SECOND_COPY, Archiver
+from cluster.node.backup.archiver import Archiver
 from cluster.node.backup.backup_directory import BackupDirectory
 from cluster.node.backup.directory_contents import seconds_behind
 from cluster.node.backup.log_positions import LogPoint, points_of
@@ -20,9 +20,11 @@ from cluster.node.backup.schedule import BackupSchedule
 from cluster.node.backup.sharing import FolderKind, SharingWatch
 from cluster.node.configuration.options import BackupOptions
 from cluster.node.consensus.proposer import Unavailable
-from cluster.node.histories.pause_watch import FolderFinding
+from cluster.node.histories.folder_search import FolderSearch
+from cluster.node.histories.pause_watch import FolderFinding, FormerNodes
 from cluster.node.offload import SingleTaskWorker, WorkerThread
 from cluster.raft.entries import stamp_of
+from cluster.services.problems.comparisons import SECOND_COPY
 from cluster.state.apply import Snapshot, State
 from cluster.state.clients.commands import HoldNodeLease
 from cluster.state.core.commands import Command
@@ -193,6 +195,7 @@ class AutomaticBackups:
             self._node_log,
             self._archive_work,
             self._archive_problems,
+            search=FolderSearch(BackupFiles(), path, consensus.opened.identity, keys),
             interval_s=options.archive_interval_s,
             monotonic=self._monotonic,
             log=log,
@@ -248,6 +251,9 @@ class AutomaticBackups:
 
     def judge_folder_since(self, at: float) -> FolderFinding:
         return self._archiver.judge_folder_since(at)
+
+    def judge_former_nodes_since(self, at: float) -> FormerNodes:
+        return self._archiver.judge_former_nodes_since(at)
 
     async def watch(self) -> None:
         await asyncio.gather(self._keep_ticking(), self._sharing.watch())

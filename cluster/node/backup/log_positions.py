@@ -7,12 +7,16 @@ same incarnation gives the same numbers to other entries.
 from bisect import bisect_left, bisect_right
 from collections import deque
 from collections.abc import Iterable
+from contextlib import suppress
 from dataclasses import dataclass
 from operator import attrgetter
 from typing import Final
 
+import msgspec
+
 from cluster.raft.entries import stamp_of
 from cluster.raft.errors import FrameRefused
+from cluster.state.members.records import ORIGINS, Origin
 from datastore.archive import read_archive
 from datastore.backups.listing import ArchiveFile
 from datastore.datafile import Pause, iterate_with_pauses, no_pause, read_data_file
@@ -89,6 +93,15 @@ def read_archive_points(
         digest = reader.summary.running_digest
     *points, end = points_of([*first, *last])
     return LogFile(archive.path, (*points, LogPoint(end.index, end.term, end.stamp_ms, digest)), is_backup=False)
+
+
+def read_origins(files: Files, backup_paths: Iterable[str], keys: KeyUnwrapper) -> dict[int, Origin]:
+    """The restores and failovers that the first intact backup records. Stored by 0.4.0: it records none."""
+    for path in backup_paths:
+        with suppress(*UNREADABLE, msgspec.DecodeError), read_data_file(files, path, keys, None) as reader:
+            origins = ((key, packed) for table, key, packed in reader.records() if table == ORIGINS.name)
+            return {int.from_bytes(key, "big"): ORIGINS.decode(packed) for key, packed in origins}
+    return {}
 
 
 def points_of(entries: Iterable[JournalEntry]) -> list[LogPoint]:

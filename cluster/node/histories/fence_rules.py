@@ -4,6 +4,7 @@ from collections.abc import Collection, Iterable, Mapping
 from typing import Final, NamedTuple
 
 import msgspec
+from msgspec.structs import replace
 
 from cluster.raft.fence_notice import IncarnationRank, Notice, fences
 from cluster.state.apply import State
@@ -53,7 +54,21 @@ def notice_of(state: State, now_ms: int, rivals: Iterable[Notice] = ()) -> tuple
         failovers.is_from_restore(state),
     )
     answered = (each.peer_address for each in rivals if each.incarnation_id != identity.incarnation_id)
-    return notice, list(dict.fromkeys((*failovers.list_replaced_peers(state, failover), *answered)))
+    return notice, list(dict.fromkeys((*failovers.list_replaced_peers(state, failover.peers), *answered)))
+
+
+def list_announcements(state: State, now_ms: int, rivals: Iterable[Notice] = ()) -> list[tuple[Notice, list[str]]]:
+    """The notice of this incarnation, and that of an earlier restore whose former nodes a failover has not fenced."""
+    own = notice_of(state, now_ms, rivals)
+    if own is None:
+        return []
+    restore = failovers.find_restore(state)
+    if restore is None or own[0].is_restore:
+        return [own]
+    earlier = replace(
+        own[0], counter=restore.counter, incarnation_id=restore.incarnation_id, at_ms=restore.at_ms, is_restore=True
+    )
+    return [own, (earlier, failovers.list_replaced_peers(state, restore.peers))]
 
 
 def fence_for(
@@ -89,5 +104,5 @@ def plan_takeover(
     `counters` and `peers` come from the nodes that can be reached.
     """
     known = [*counters, *lifted.values(), fence.notice.counter if fence else 0]
-    fencing_peers = [fence.notice.peer_address] if fence else []
+    fencing_peers = [fence.notice.peer_address] if fence and not fence.notice.is_restore else []
     return Takeover(max(known) + 1, (*fencing_peers, *peers))

@@ -8,7 +8,7 @@ import asyncio
 import contextlib
 import json
 import ssl
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterable
 from http import HTTPStatus
 from typing import Final, NoReturn
 
@@ -38,12 +38,11 @@ watchword_serving 0
 
 
 async def announce(
-    current: Callable[[], tuple[Notice, Collection[str]] | None], tls: Callable[[], ssl.SSLContext]
+    current: Callable[[], Iterable[tuple[Notice, Collection[str]]]], tls: Callable[[], ssl.SSLContext]
 ) -> NoReturn:
-    """Send the current notice again and again, since a node may return, or be reverted to a snapshot, at any time."""
+    """Send the current notices again and again, since a node may return, or be reverted to a snapshot, at any time."""
     while True:
-        if announcement := current():
-            notice, addresses = announcement
+        for notice, addresses in current():
             frame = encode_frame(encode_notice(notice))
             await asyncio.gather(*(_send(frame, address, tls()) for address in addresses))
         await asyncio.sleep(AGAIN_S)
@@ -86,7 +85,7 @@ async def stand_by(
         }
     )
     tls = peer_contexts(*configuration.tls_files, prepared.opened.keys.keks)[1]
-    passing_on = asyncio.ensure_future(announce(lambda: (fence.notice, fence.peers), lambda: tls))
+    passing_on = asyncio.ensure_future(announce(lambda: [(fence.notice, fence.peers)], lambda: tls))
     until.add_done_callback(lambda _: passing_on.cancel())
     if "metrics_address" in configuration.ports:
         await responder.start(listen(configuration.ports["metrics_address"], "metrics_address"))

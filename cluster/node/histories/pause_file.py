@@ -5,6 +5,7 @@ at the node's last entry. The same happens if the file is lost, or belongs to an
 """
 
 import asyncio
+from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -14,6 +15,7 @@ import msgspec
 from structlog.typing import FilteringBoundLogger
 
 from cluster.node.directory import PAUSES
+from cluster.node.errors import DataRefusedError
 from cluster.node.histories.pauses import Pauses
 from cluster.node.offload import WorkerThread, run_in
 from datastore.private_files import replace_file
@@ -27,6 +29,15 @@ def read_pauses(directory: Path, member_id: str) -> Pauses:
         if stored.member_id == member_id:
             return stored
     return Pauses(member_id)
+
+
+def change_pauses(directory: Path, change: Callable[[Pauses], Pauses]) -> None:
+    """Change the file of a stopped node. Raises DataRefusedError if the node has none."""
+    try:
+        stored = msgspec.json.decode((directory / PAUSES).read_bytes(), type=Pauses)
+    except (OSError, msgspec.DecodeError) as error:
+        raise DataRefusedError(f"{directory / PAUSES} can't be read; start the node once, and try again") from error
+    replace_file(directory / PAUSES, msgspec.json.encode(change(stored)))
 
 
 class PauseFile:

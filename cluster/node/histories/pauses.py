@@ -13,14 +13,21 @@ import msgspec
 from msgspec.structs import replace
 
 KEPT: Final = 16
+MARGIN_MS: Final = 5_000
 
 
 class Pauses(msgspec.Struct, frozen=True):
-    """The pauses of one member, by its own clock. `open_from_ms` is the start of the one that has not ended yet."""
+    """The pauses of one member, by its own clock. `open_from_ms` is the start of the one that has not ended yet.
+
+    The operator's decisions about them are kept too. `lifted` names the incarnations that must not hold this member,
+    and `notice_ordered_ms` is when it was told to send the notice of its restore.
+    """
 
     member_id: str
     ended: tuple[tuple[int, int], ...] = ()
     open_from_ms: int | None = None
+    lifted: tuple[str, ...] = ()
+    notice_ordered_ms: int = 0
 
     def with_start(self, from_ms: int) -> Pauses:
         """Begin a pause. One that is open already goes on."""
@@ -29,10 +36,31 @@ class Pauses(msgspec.Struct, frozen=True):
     def with_end(self, until_ms: int) -> Pauses:
         if self.open_from_ms is None:
             return self
-        return Pauses(self.member_id, (*self.ended, (self.open_from_ms, until_ms))[-KEPT:])
+        return replace(self, ended=(*self.ended, (self.open_from_ms, until_ms))[-KEPT:], open_from_ms=None)
+
+    def with_lifted(self, incarnation: str) -> Pauses:
+        return replace(self, lifted=(*self.lifted, incarnation)[-KEPT:])
 
     def includes(self, at_ms: int) -> bool:
         return self.is_in_open_pause(at_ms) or any(from_ms <= at_ms <= until_ms for from_ms, until_ms in self.ended)
 
     def is_in_open_pause(self, at_ms: int) -> bool:
         return self.open_from_ms is not None and self.open_from_ms <= at_ms
+
+    def find_pause_of_use(self, began_ms: int, used_ms: int, now_ms: int, *, is_older: bool) -> tuple[int, int] | None:
+        """The pause in which an incarnation that began at `began_ms` was first used. An open one lasts until now.
+
+        Clocks differ, and the pause after a crash begins a little early. So a margin decides the doubtful cases. It
+        favors an incarnation that `is_older` than the node's, and the node over a copy that began while it served.
+        """
+        still_open = () if self.open_from_ms is None else ((self.open_from_ms, now_ms + MARGIN_MS),)
+        for from_ms, until_ms in (*still_open, *reversed(self.ended)):
+            if is_older:
+                is_within = from_ms - MARGIN_MS <= used_ms <= until_ms
+            elif from_ms <= began_ms:
+                is_within = used_ms <= until_ms
+            else:
+                is_within = from_ms + MARGIN_MS <= used_ms <= until_ms - MARGIN_MS
+            if is_within:
+                return from_ms, until_ms
+        return None

@@ -7,7 +7,7 @@ from structlog.typing import FilteringBoundLogger
 from cluster.node.cluster_views import ClusterViews
 from cluster.node.consensus.consensus import Consensus
 from cluster.node.histories.pause_file import PauseFile, read_pauses
-from cluster.node.histories.pause_watch import FolderFinding, PauseWatch
+from cluster.node.histories.pause_watch import FolderFinding, FormerNodes, PauseWatch
 from cluster.node.storage.opened_node import last_stamp_ms
 from cluster.services.errors import ErrorKind
 from cluster.state.apply import State
@@ -30,7 +30,7 @@ class Pausing:
         """The error that sign-ins get now, if they are held. A node that could not serve anyway says why."""
         if not self.watch.holds_sign_ins():
             return None
-        if self.watch.is_reverted:
+        if self.watch.is_superseded:
             return ErrorKind.CLUSTER_REVERTED
         if self._consensus.replica.out_of_service:
             return ErrorKind.OUT_OF_SERVICE
@@ -63,6 +63,10 @@ class Pausing:
     def judge_folder_since(self, at: float) -> FolderFinding:
         backups = self._views.archiving
         return FolderFinding.OWN if backups is None else backups.judge_folder_since(at)
+
+    def judge_former_nodes_since(self, at: float) -> FormerNodes:
+        backups = self._views.archiving
+        return FormerNodes.UNKNOWN if backups is None else backups.judge_former_nodes_since(at)
 
     def propose(self, command: Command) -> None:
         self._consensus.own_proposals.submit(command, f"pause-{command.KIND}", lambda _outcome: None)

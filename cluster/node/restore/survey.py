@@ -6,15 +6,11 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 
-import msgspec
-
-from cluster.node.backup.log_positions import UNREADABLE, LogFile, read_archive_points, read_backup_points
+from cluster.node.backup.log_positions import UNREADABLE, LogFile, read_archive_points, read_backup_points, read_origins
 from cluster.node.histories.choosing import NO_CHOICE, HistorySelector, find_last_by_name
 from cluster.node.histories.history import History, histories_of
-from cluster.state.members.records import ORIGINS, Origin
 from datastore.backups.listing import ArchiveFile, IncarnationFiles
 from datastore.backups.names import parse_backup_name
-from datastore.datafile import read_data_file
 from datastore.errors import WrongKey
 from datastore.files import Files
 from datastore.header import Identity, header_of
@@ -29,15 +25,6 @@ def survey(
     for incarnation_files in holdings:
         histories |= _IncarnationSurvey(files, incarnation_files, keys).find_histories(choice)
     return histories
-
-
-def read_origins(files: Files, backups: Iterable[LogFile], keys: KeyUnwrapper) -> dict[int, Origin]:
-    """The restores and failovers that the first intact backup records. Stored by 0.4.0: it records none."""
-    for backup in backups:
-        with suppress(*UNREADABLE, msgspec.DecodeError), read_data_file(files, backup.path, keys, None) as reader:
-            origins = ((key, packed) for table, key, packed in reader.records() if table == ORIGINS.name)
-            return {int.from_bytes(key, "big"): ORIGINS.decode(packed) for key, packed in origins}
-    return {}
 
 
 @dataclass(slots=True)
@@ -78,7 +65,9 @@ class _IncarnationSurvey:
             incarnation_files.prefix,
             min((at_ms for _, at_ms in named), default=None),
             written_ms,
-            read_origins(self.files, backups, self.keys) if incarnation_files.incarnation_counter > 1 else {},
+            read_origins(self.files, (each.path for each in backups), self.keys)
+            if incarnation_files.incarnation_counter > 1
+            else {},
             needs_key=self.has_other_key and not pieces,
         )
         histories = histories_of(known, pieces)

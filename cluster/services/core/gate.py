@@ -93,7 +93,7 @@ class Gate(aio.ServerInterceptor):
     - `roles_of` and `is_revoked` read the local state. A revoked client has no role.
     - `is_current` returns False while the local state may lack clients, because the node is joining or partitioned. An
       unknown client is then told to try another node.
-    - `hold` returns the error that sign-ins get while the node holds them.
+    - `hold` returns the error that sign-ins and programs get while the node holds them.
     - `check_version(method, metadata)` raises CallError if the cluster's version is too old for this program to answer.
     - `sessions` holds the console sessions of staff. Without it, no call is made on behalf of a user.
     - `api_keys` checks the keys of scripts. Without it, calls that carry a key are refused.
@@ -288,7 +288,7 @@ class Gate(aio.ServerInterceptor):
                 self._on_certificate(identity.uri, pem)
         if request is MALFORMED:
             raise CallError(ErrorKind.MALFORMED_MESSAGE)
-        refuse_held_call(self._hold, method)
+        refuse_held_call(self._hold, method, acting_identity or identity.uri, self._roles_of)
         service = method[1:].partition("/")[0]
         certificate = identity.uri
         with self._in_flight[service].hold_place(certificate, limits.CALLS_IN_FLIGHT_MAX[service]):

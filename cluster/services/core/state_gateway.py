@@ -20,7 +20,7 @@ from cluster.state.break_in.records import open_break_in
 from cluster.state.core import codec
 from cluster.state.core.commands import Barrier, Command, Passkey
 from cluster.state.core.names import STAFF_USER
-from cluster.state.core.records import NO_ACCESS, AccessContext
+from cluster.state.core.records import NO_ACCESS, AccessContext, Role
 from cluster.state.core.results import Result
 from cluster.state.core.store import Transaction
 from cluster.state.members.versions import needed_version
@@ -71,7 +71,7 @@ class StateGateway:
         access: AccessContext = NO_ACCESS,
     ) -> Result:
         """Have the cluster apply a command on behalf of `client`. A refusal is returned, and not raised."""
-        refuse_held_command(self._hold, command)
+        refuse_held_command(self._hold, command, client, self._roles_of)
         packed = self._pack_command(command, request_id, client, generated, access)
         return await self._propose_packed(packed, timeout_s, client)
 
@@ -104,6 +104,9 @@ class StateGateway:
         raise_if_refused(result, subject_of(command))
         assert transaction is not None, "the command was not refused"
         return state.with_transaction(transaction)
+
+    def _roles_of(self, client: str) -> frozenset[Role]:
+        return self.state.roles_of(client)
 
     def _pack_command(
         self, command: Command, request_id: str, client: str, generated: bytes, access: AccessContext
@@ -150,7 +153,7 @@ class StateGateway:
             else:
                 answer(error_of_result(outcome) or outcome)
 
-        refuse_held_command(self._hold, command)
+        refuse_held_command(self._hold, command, client, self._roles_of)
         packed = self._pack_command(command, request_id, client, b"", access)
         try:
             self._replicated.submit(packed, timeout_s, on_outcome, client)

@@ -154,3 +154,4 @@ IMPORTED_DRIFT: Final = 16  # an import stores an app's drift, also without its 
 READABLE_SITE_FILES: Final = 16  # a site file that a node took for an empty one has its permitted groups again
 FOREIGN_MEMBERS: Final = 16  # a group's members from other domains are possible members
 COUNTED_GUESSES: Final = 16  # codes that a recovery has skipped are no guesses, and one name has a share of the budget
+OTHER_USES: Final = 16  # nodes hold if another incarnation was in use, and a paused node withholds a restore's notice

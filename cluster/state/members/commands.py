@@ -312,3 +312,24 @@ class ConfirmRevert(Command, frozen=True):
     KIND = 1951
     SINCE = 15
     ACCESS = allow(proposer="node/")
+
+
+class RecordOtherUse(Command, frozen=True):
+    """A node has found another incarnation's first use in its backup folder. The fields are OtherUse's."""
+
+    KIND = 1975
+    SINCE = features.OTHER_USES
+    ACCESS = allow(proposer="node/")
+    incarnation: str
+    began_ms: int
+    used_ms: int
+
+
+class ConfirmPause(Command, frozen=True):
+    """A node reports that it was not serving at that first use. `is_late`: that pause was long over at the finding."""
+
+    KIND = 1976
+    SINCE = features.OTHER_USES
+    ACCESS = allow(proposer="node/")
+    incarnation: str
+    is_late: bool

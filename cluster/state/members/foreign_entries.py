@@ -20,7 +20,7 @@ from cluster.state.core.records import Record
 from cluster.state.core.results import RESULT_OK, Code, Refused, Result
 from cluster.state.core.store import IDENTITY, SINGLE, Table, Transaction
 from cluster.state.members.commands import ConfirmRevert, RecordForeignEntry, RecordForeignHistory
-from cluster.state.members.membership import members_of, own_member
+from cluster.state.members.membership import is_majority, members_of, own_member
 from cluster.state.members.origins import key_of
 
 
@@ -87,10 +87,8 @@ def confirm_revert(transaction: Transaction, _command: ConfirmRevert, context: C
     found = foreign_entry(transaction)
     if found is None or not found.ended_ms:
         raise Refused(Code.INVALID_ARGUMENT, "entry")
-    members = members_of(transaction)
-    paused = members.keys() & {*found.paused_members, member_id}
-    voters = {key for key, member in members.items() if member.voter}
-    is_revert = found.is_revert or 2 * len(voters & paused) > len(voters)
+    paused = members_of(transaction).keys() & {*found.paused_members, member_id}
+    is_revert = found.is_revert or is_majority(transaction, paused)
     confirmed = replace(found, paused_members=tuple(sorted(paused)), is_revert=is_revert)
     transaction.write(FOREIGN_ENTRIES, _own_key(transaction), confirmed)
     return RESULT_OK

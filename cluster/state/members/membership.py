@@ -8,7 +8,7 @@ Only one change runs at a time. Another one is refused as STALE, `change_pending
 same request can be retried until the first change is complete.
 """
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import Final
 
 from msgspec.structs import replace
@@ -209,3 +209,9 @@ def _check_free(new: Member, members: dict[str, Member]) -> None:
         for field in ("peer_address", "client_address"):
             if getattr(new, field) in (member.peer_address, member.client_address):
                 raise Refused(Code.ALREADY_EXISTS, field)
+
+
+def is_majority(reads: Reads, member_ids: Collection[str]) -> bool:
+    """Whether these members are more than half of the voters."""
+    voters = {key for key, member in members_of(reads).items() if member.voter}
+    return 2 * len(voters.intersection(member_ids)) > len(voters)

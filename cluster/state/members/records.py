@@ -74,6 +74,15 @@ class FormerMember(Record, frozen=True):
     removed_ms: int
 
 
+class AnnouncedRestore(Record, frozen=True):
+    """A restore whose notice the cluster sends: the incarnation that it began, and the former nodes' peer addresses."""
+
+    counter: int
+    incarnation_id: str
+    at_ms: int
+    peers: tuple[str, ...]
+
+
 class Failover(Record, frozen=True):
     """The failover or real restore that began this incarnation. A drill or a rehearsal has none, and fences nobody."""
 
@@ -83,6 +92,8 @@ class Failover(Record, frozen=True):
     first: Member
     names: tuple[str, ...]  # of the replaced nodes
     peers: tuple[str, ...]  # their peer addresses
+    # The nodes that an earlier restore separates from this failover still get only its notice. Since version 16.
+    restore: AnnouncedRestore | None = None
 
 
 class Reached(Record, frozen=True):
@@ -251,7 +262,7 @@ ORIGINS: Final = Table(
 )
 # At most one, under SINGLE. A drill or a trial restore must not fence the cluster that it was made from.
 FAILOVER: Final = Table(
-    "failover", Failover, restore=Restore.EMPTIED, break_in=Fate.ENDED, differences=Unlisted.OF_NODES
+    "failover", Failover, later_fields=1, restore=Restore.EMPTIED, break_in=Fate.ENDED, differences=Unlisted.OF_NODES
 )
 # At most one, under SINGLE.
 TRIAL: Final = Table("trial", Trial, restore=Restore.EXTENDED, break_in=Fate.HARMLESS)

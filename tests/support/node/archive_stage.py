@@ -11,6 +11,7 @@ from cluster.node.backup.backup_directory import BackupDirectory
 from cluster.node.backup.log_positions import LogPoint, points_of
 from cluster.node.backup.problems import WorkProblems
 from cluster.node.backup.schedule import BackupSchedule
+from cluster.node.histories.folder_search import FolderSearch
 from cluster.node.logs import make_logger
 from cluster.node.offload import SingleTaskWorker
 from cluster.node.storage.replay import replay
@@ -181,6 +182,7 @@ class Node:
             self,
             SingleTaskWorker(self.archive_worker, clock.monotonic),
             WorkProblems(self.problems, self.log, clock.monotonic),
+            search=FolderSearch(stage.files, PATH, stage.identity, lambda: KEYS),
             interval_s=INTERVAL_S,
             monotonic=clock.monotonic,
             log=self.log,
