@@ -11,7 +11,7 @@ from cluster.node.backup.log_positions import LogPoint
 from cluster.node.errors import DirectoryError
 from cluster.node.histories.choosing import Undecided, choose_newest
 from cluster.node.histories.history import History, name_parent
-from cluster.node.histories.line import as_reverted, find_end_on_line, find_last_read, point_of, trace_line
+from cluster.node.histories.line import as_replaced, as_reverted, find_end_on_line, find_last_read, point_of, trace_line
 from cluster.node.progress import OnProgress
 from cluster.node.restore.history_replay import (
     HistoryFiles,
@@ -25,6 +25,7 @@ from cluster.node.storage.replay import EVERYTHING, Until
 from cluster.state.apply import State
 from cluster.state.members.foreign_entries import foreign_entry
 from cluster.state.members.origins import origins_of
+from cluster.state.members.other_uses import find_successor
 from datastore.recipients import OpeningKeys
 from tools.restore.history_finder import HistoryFinder
 from tools.restore.request import OpenedSource, RestoreRequest
@@ -163,6 +164,8 @@ class FoundHistories:
         parts_of = {join_parts(parts): parts for parts in sorted(self._histories, key=self._rank_branch)}
         restored = [history for history, parts in parts_of.items() if self.is_restored_history(parts)]
         own = as_reverted(self._complete(restored[0] if restored else None), self._foreign_entry)
+        _, successor = find_successor(self._recovered.state) or ("", None)
+        own = as_replaced(own, successor)
         own_parts = parts_of.pop(restored[0]) if restored else []
         parts_of = {own: own_parts, **parts_of}
         known = [*parts_of]

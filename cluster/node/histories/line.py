@@ -19,6 +19,7 @@ from cluster.node.backup.log_positions import LogPoint
 from cluster.node.histories.history import History, name_parent
 from cluster.node.storage.replay import Until
 from cluster.state.members.foreign_entries import ForeignEntry
+from cluster.state.members.other_uses import OtherUse
 from cluster.state.members.records import Origin, Reached
 
 
@@ -172,6 +173,13 @@ def as_reverted(history: History, foreign: ForeignEntry | None) -> History:
     if foreign is None or not foreign.is_revert:
         return history
     return replace(history, written_ms=foreign.parted_ms, is_reverted=True)
+
+
+def as_replaced(history: History, successor: OtherUse | None) -> History:
+    """The history of nodes that hold because of this use. It was the site's only until that incarnation began."""
+    if successor is None or history.written_ms is None or successor.began_ms <= (history.began_ms or 0):
+        return history
+    return replace(history, written_ms=min(history.written_ms, successor.began_ms))
 
 
 def point_of(entry: ForeignEntry | Reached) -> LogPoint:
