@@ -56,12 +56,10 @@ MUTANTS = (
     _row(
         "tell_no_former_member",
         ONE,
-        (failovers.new_failover, "in members), *(earlier.peers", "in ()), *(earlier.peers"),
+        (failovers.new_failover, "in members), *list_fenced", "in ()), *list_fenced"),
         _NOT_FENCED,
     ),
-    _row(
-        "forget_earlier_failovers", ONE, (failovers.new_failover, "earlier.peers if earlier else ()", "()"), _NOT_FENCED
-    ),
+    _row("forget_earlier_failovers", ONE, (failovers.new_failover, "*list_fenced_peers(before)", ""), _NOT_FENCED),
     _row("keep_the_notice_to_oneself", ONE, (fence_rules.fence_for, "if key != member_id", "if False"), _NOT_FENCED),
     _row("ignore_an_equal_failover", ONE, (fence_notice.fences, ") > own", ")[0] > own[0]"), _NOT_FENCED, first=12),
     _row(

@@ -3,7 +3,10 @@
 from cluster.node.backup.backup_directory import BackupDirectory
 from cluster.node.backup.period_watch import PeriodWatch
 from cluster.node.histories import fence_rules
+from cluster.node.histories.folder_search import FolderSearch
 from cluster.node.histories.pause_watch import PauseWatch
+from cluster.services.core import sign_in_hold
+from cluster.state.members import failovers
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
 
@@ -40,6 +43,51 @@ _ROWS = (
         "",
         f"{_PAUSES}after_a_revert_all_nodes_hold_sign_ins_also_after_a_restart",
         "holds",
+    ),
+    (
+        "paused_restore_sends_its_notice",
+        NO_COPY,
+        PauseWatch._is_known_to_be_the_site,
+        "is FormerNodes.STOPPED",
+        "is not None",
+        f"{_PAUSES}after_a_pause_the_notice_is_sent_only_if_the_former_nodes_stayed_off",
+        "it announces",
+    ),
+    (
+        "failover_inherits_a_restores_peers",
+        NO_COPY,
+        failovers.new_failover,
+        "restore is not None and not fencing.is_failover",
+        "restore is not None",
+        f"{_PAUSES}a_failover_sends_only_the_restores_notice_to_the_nodes_that_the_restore_separates_from_it",
+        "the failover fences the live site|unpack",
+    ),
+    (
+        "fenced_side_holds_the_site",
+        NO_COPY,
+        FolderSearch._find_first_use,
+        "is Relation.AHEAD",
+        "is None",
+        "node/test_folder_search.py::test_neither_the_past_nor_the_fenced_side_of_a_failover_counts",
+        "the fenced side holds the site",
+    ),
+    (
+        "later_incarnation_holds_nothing",
+        HELD,
+        PauseWatch.tick,
+        "each.holds for",
+        "False for",
+        f"{_PAUSES}nodes_that_return_after_the_site_went_on_hold_from_their_start",
+        "holds",
+    ),
+    (
+        "hold_answers_programs",
+        HELD,
+        sign_in_hold._is_answered,
+        "_ANSWERED_ROLES.isdisjoint",
+        "frozenset(Role).isdisjoint",
+        "services/test_sign_in_hold.py::test_only_staff_agents_and_alerts_get_more_than_the_status",
+        "list_answered",
     ),
     (
         "backup_without_the_checks_of_a_restore",

@@ -470,6 +470,18 @@ def test_a_finding_over_an_hour_after_the_pause_is_a_warning_until_it_is_acknowl
     assert len([*find_record_problems(site.state, site.wall_ms + 48 * HOUR_MS)]) == int(holds)
 
 
+def test_lifted_fences_end_a_hold_that_began_before_the_notice_arrived(site):
+    nodes = [site.start(number, paused_ms=HOUR_MS) for number in (0, 1)]
+    site.find_use(site.wall_ms - 120_000, site.wall_ms - 60_000)
+    site.run(1)
+    assert site.holds() == [True] * 2
+    for node in nodes:
+        node.stored.append(node.stored[-1].with_lifted(OTHER))
+        site.restart(node, 0)
+    site.run(1)
+    assert (site.holds(), [each.name for each in find_record_problems(site.state, 0)]) == ([False] * 2, [SECOND_COPY])
+
+
 def test_a_lifted_incarnation_holds_nothing(site):
     for number, member_id in enumerate(site.members):
         site.start(number, paused_ms=HOUR_MS, stored=Pauses(member_id).with_lifted(OTHER))

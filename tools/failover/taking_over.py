@@ -347,12 +347,12 @@ def order_notice(place: LocalNode, session: Session, *, yes: bool) -> ExitCode:
         return ExitCode.REJECTED
     place.stop()
     try:
+        restore = failovers.find_restore(place.read_state().state)
+        if restore is None:
+            raise FailedPrecondition(
+                "this node has no notice of a restore to send", advice="to stop other nodes, omit --send-notice"
+            )
         with place.lock_directory():
-            restore = failovers.find_restore(place.read_state().state)
-            if restore is None:
-                raise FailedPrecondition(
-                    "this node has no notice of a restore to send", advice="to stop other nodes, omit --send-notice"
-                )
             now_ms = system_wall_ms()
             change_pauses(place.node.directory, lambda old: msgspec.structs.replace(old, notice_ordered_ms=now_ms))
     finally:

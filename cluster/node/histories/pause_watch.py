@@ -27,7 +27,7 @@ from cluster.state.apply import State
 from cluster.state.core import features
 from cluster.state.core.commands import Command
 from cluster.state.members import failovers
-from cluster.state.members.commands import ConfirmPause, ConfirmRevert
+from cluster.state.members.commands import ConfirmPause, ConfirmRevert, WithdrawPause
 from cluster.state.members.foreign_entries import ForeignEntry, foreign_entry
 from cluster.state.members.origins import origins_of
 from cluster.state.members.other_uses import OtherUse, other_uses
@@ -202,11 +202,8 @@ class PauseWatch:
         """Tell the cluster if the other history ends in a pause of this node. It can't have ended in the future."""
         if foreign.is_revert or self.pauses.member_id in foreign.paused_members:
             return
-        now = self._node.monotonic()
-        is_in_pause = 0 < foreign.ended_ms <= now_ms and self.pauses.includes(foreign.ended_ms)
-        if is_in_pause and now >= self._confirmed_at + CONFIRM_AGAIN_S:
-            self._confirmed_at = now
-            self._node.propose(ConfirmRevert())
+        if 0 < foreign.ended_ms <= now_ms and self.pauses.includes(foreign.ended_ms):
+            self._propose(ConfirmRevert())
 
     def _may_have_replaced_node(self, name: str, use: OtherUse) -> bool:
         """Whether another incarnation came into use in the present pause, so that the other nodes' word is awaited."""
@@ -214,14 +211,18 @@ class PauseWatch:
         return pause is not None and pause[0] == self.pauses.open_from_ms
 
     def _confirm_pause(self, name: str, use: OtherUse, now_ms: int) -> None:
-        """Tell the cluster if another incarnation came into use in a pause of this node."""
-        if use.holds or self.pauses.member_id in use.paused_members:
-            return
+        """Tell the cluster if another incarnation came into use in a pause of this node, unless its fence was lifted."""
+        if self.pauses.member_id in use.paused_members:
+            if name in self.pauses.lifted:
+                self._propose(WithdrawPause(name))
+        elif not use.holds and (pause := self._find_pause_of_use(name, use, now_ms)):
+            self._propose(ConfirmPause(name, is_late=use.found_ms > pause[1] + LATE_MS))
+
+    def _propose(self, command: Command) -> None:
         now = self._node.monotonic()
-        pause = self._find_pause_of_use(name, use, now_ms)
-        if pause is not None and now >= self._confirmed_at + CONFIRM_AGAIN_S:
+        if now >= self._confirmed_at + CONFIRM_AGAIN_S:
             self._confirmed_at = now
-            self._node.propose(ConfirmPause(name, is_late=use.found_ms > pause[1] + LATE_MS))
+            self._node.propose(command)
 
     def _find_pause_of_use(self, name: str, use: OtherUse, now_ms: int) -> tuple[int, int] | None:
         is_older = use.began_ms < self._began_ms

@@ -333,3 +333,12 @@ class ConfirmPause(Command, frozen=True):
     ACCESS = allow(proposer="node/")
     incarnation: str
     is_late: bool
+
+
+class WithdrawPause(Command, frozen=True):
+    """A node withdraws that report, because an operator has lifted the fence of that incarnation."""
+
+    KIND = 1977
+    SINCE = features.OTHER_USES
+    ACCESS = allow(proposer="node/")
+    incarnation: str

@@ -2,7 +2,8 @@
 
 If its first use lies in a pause of a majority of the members, the site went on there, and the nodes hold sign-ins.
 Otherwise it is a second copy. Only the first report counts, because a copy that stays in use would sooner or later meet
-a restart of the live site. A restore or a failover empties the table, and so ends the hold.
+a restart of the live site. A restore or a failover empties the table, and so ends the hold. So do
+lifted fences.
 """
 
 import re
@@ -16,7 +17,7 @@ from cluster.state.core.fates import Fate, Restore, Unlisted
 from cluster.state.core.records import Record
 from cluster.state.core.results import RESULT_OK, Code, Refused, Result
 from cluster.state.core.store import Table, Transaction
-from cluster.state.members.commands import ConfirmPause, RecordOtherUse
+from cluster.state.members.commands import ConfirmPause, RecordOtherUse, WithdrawPause
 from cluster.state.members.membership import is_majority, members_of, own_member
 
 KEPT: Final = 64
@@ -72,9 +73,7 @@ def record_other_use(transaction: Transaction, command: RecordOtherUse, context:
 def confirm_pause(transaction: Transaction, command: ConfirmPause, context: Context) -> Result:
     member_id = own_member(transaction, context)
     key = command.incarnation.encode()
-    found = transaction.read(OTHER_USES, key)
-    if found is None:
-        raise Refused(Code.INVALID_ARGUMENT, "incarnation")
+    found = _read_recorded(transaction, key)
     paused = members_of(transaction).keys() & {*found.paused_members, member_id}
     late = paused & {*found.late_members, *([member_id] if command.is_late else [])}
     confirmed = replace(
@@ -86,3 +85,20 @@ def confirm_pause(transaction: Transaction, command: ConfirmPause, context: Cont
     )
     transaction.write(OTHER_USES, key, confirmed)
     return RESULT_OK
+
+
+@handles(WithdrawPause)
+def withdraw_pause(transaction: Transaction, command: WithdrawPause, context: Context) -> Result:
+    member_id = own_member(transaction, context)
+    key = command.incarnation.encode()
+    found = _read_recorded(transaction, key)
+    paused = tuple(each for each in found.paused_members if each != member_id)
+    holds = found.holds and is_majority(transaction, {*paused} - {*found.late_members})
+    transaction.write(OTHER_USES, key, replace(found, paused_members=paused, holds=holds))
+    return RESULT_OK
+
+
+def _read_recorded(reads: Reads, key: bytes) -> OtherUse:
+    if (found := reads.read(OTHER_USES, key)) is None:
+        raise Refused(Code.INVALID_ARGUMENT, "incarnation")
+    return found
