@@ -476,7 +476,7 @@ def test_lifted_fences_end_a_hold_that_began_before_the_notice_arrived(site):
     site.run(1)
     assert site.holds() == [True] * 2
     for node in nodes:
-        node.stored.append(node.stored[-1].with_lifted(OTHER))
+        node.stored.append(node.stored[-1].with_lifted(site.wall_ms - 130_000, site.wall_ms))
         site.restart(node, 0)
     site.run(1)
     assert (site.holds(), [each.name for each in find_record_problems(site.state, 0)]) == ([False] * 2, [SECOND_COPY])
@@ -484,7 +484,9 @@ def test_lifted_fences_end_a_hold_that_began_before_the_notice_arrived(site):
 
 def test_a_lifted_incarnation_holds_nothing(site):
     for number, member_id in enumerate(site.members):
-        site.start(number, paused_ms=HOUR_MS, stored=Pauses(member_id).with_lifted(OTHER))
+        site.start(
+            number, paused_ms=HOUR_MS, stored=Pauses(member_id).with_lifted(site.wall_ms - 130_000, site.wall_ms)
+        )
     site.find_use(site.wall_ms - 120_000, site.wall_ms - 60_000)
     site.run(1)
     assert site.holds() == [False] * 3

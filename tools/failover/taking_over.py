@@ -25,7 +25,6 @@ from cluster.state.members import reads as member_reads
 from cluster.state.members.records import FAILOVER
 from cluster.state.restored_state import Options
 from datastore.files import RealFiles
-from datastore.header import incarnation_name
 from datastore.recipients import OpeningKeys
 from tools.failover import after_revert
 from tools.failover.fenced_nodes import FencedNodes, list_fenced_nodes
@@ -326,9 +325,8 @@ def lift_fence(place: LocalNode, session: Session, *, yes: bool) -> ExitCode:
         return ExitCode.REJECTED
     place.stop()
     with place.lock_directory():
-        incarnation = incarnation_name(fence.notice.counter, fence.notice.incarnation_id)
         with contextlib.suppress(DataRefusedError):  # the node may then hold sign-ins, and says so
-            change_pauses(place.node.directory, lambda pauses: pauses.with_lifted(incarnation))
+            change_pauses(place.node.directory, lambda pauses: pauses.with_lifted(fence.notice.at_ms, system_wall_ms()))
         fence_files.lift_fence(place.node.directory, fence)
     _restart_node(place)
     state = "The node is running again." if place.host else "Start the node."

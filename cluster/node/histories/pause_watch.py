@@ -194,7 +194,7 @@ class PauseWatch:
             if finding is FolderFinding.NOT_LISTED:
                 return now >= check.began_at + WAIT_S
             is_undecided = finding is FolderFinding.UNDECIDED
-        is_undecided |= any(self._may_have_replaced_node(name, use) for name, use in uses.items())
+        is_undecided |= any(map(self._may_have_replaced_node, uses.values()))
         # Deciding takes log entries, so the wait for the other machines doesn't count.
         return not is_undecided or now >= check.decidable_at + WAIT_S - check.election_delay_s
 
@@ -205,17 +205,17 @@ class PauseWatch:
         if 0 < foreign.ended_ms <= now_ms and self.pauses.includes(foreign.ended_ms):
             self._propose(ConfirmRevert())
 
-    def _may_have_replaced_node(self, name: str, use: OtherUse) -> bool:
+    def _may_have_replaced_node(self, use: OtherUse) -> bool:
         """Whether another incarnation came into use in the present pause, so that the other nodes' word is awaited."""
-        pause = self._find_pause_of_use(name, use, self._ticked_ms)
+        pause = self._find_pause_of_use(use, self._ticked_ms)
         return pause is not None and pause[0] == self.pauses.open_from_ms
 
     def _confirm_pause(self, name: str, use: OtherUse, now_ms: int) -> None:
-        """Tell the cluster if another incarnation came into use in a pause of this node, unless its fence was lifted."""
+        """Tell the cluster if another incarnation came into use in a pause of this node, or its fence was lifted."""
         if self.pauses.member_id in use.paused_members:
-            if name in self.pauses.lifted:
+            if self.pauses.is_lifted(use.began_ms, use.used_ms):
                 self._propose(WithdrawPause(name))
-        elif not use.holds and (pause := self._find_pause_of_use(name, use, now_ms)):
+        elif not use.holds and (pause := self._find_pause_of_use(use, now_ms)):
             self._propose(ConfirmPause(name, is_late=use.found_ms > pause[1] + LATE_MS))
 
     def _propose(self, command: Command) -> None:
@@ -224,10 +224,10 @@ class PauseWatch:
             self._confirmed_at = now
             self._node.propose(command)
 
-    def _find_pause_of_use(self, name: str, use: OtherUse, now_ms: int) -> tuple[int, int] | None:
+    def _find_pause_of_use(self, use: OtherUse, now_ms: int) -> tuple[int, int] | None:
         is_older = use.began_ms < self._began_ms
         pause = self.pauses.find_pause_of_use(use.began_ms, use.used_ms, now_ms, is_older=is_older)
-        if pause is None or name in self.pauses.lifted:
+        if pause is None or self.pauses.is_lifted(use.began_ms, use.used_ms):
             return None
         # Only a restore that sends a notice has found the site stopped. Any other recovery expects it to be running
         # still, so that it is no news before the first start.

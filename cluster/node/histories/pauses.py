@@ -19,14 +19,14 @@ MARGIN_MS: Final = 5_000
 class Pauses(msgspec.Struct, frozen=True):
     """The pauses of one member, by its own clock. `open_from_ms` is the start of the one that has not ended yet.
 
-    The operator's decisions about them are kept too. `lifted` names the incarnations that must not hold this member,
-    and `notice_ordered_ms` is when it was told to send the notice of its restore.
+    The operator's decisions about them are kept too. `lifted` has the time of the recovery behind each lifted fence,
+    and that of the lifting. `notice_ordered_ms` is when the member was told to send the notice of its restore.
     """
 
     member_id: str
     ended: tuple[tuple[int, int], ...] = ()
     open_from_ms: int | None = None
-    lifted: tuple[str, ...] = ()
+    lifted: tuple[tuple[int, int], ...] = ()
     notice_ordered_ms: int = 0
 
     def with_start(self, from_ms: int) -> Pauses:
@@ -38,8 +38,12 @@ class Pauses(msgspec.Struct, frozen=True):
             return self
         return replace(self, ended=(*self.ended, (self.open_from_ms, until_ms))[-KEPT:], open_from_ms=None)
 
-    def with_lifted(self, incarnation: str) -> Pauses:
-        return replace(self, lifted=(*self.lifted, incarnation)[-KEPT:])
+    def with_lifted(self, recovered_ms: int, now_ms: int) -> Pauses:
+        return replace(self, lifted=(*self.lifted, (recovered_ms, now_ms))[-KEPT:])
+
+    def is_lifted(self, began_ms: int, used_ms: int) -> bool:
+        """Whether a lifted fence covers this use. It may be one of an incarnation that has followed the fencing one."""
+        return any(recovered_ms <= began_ms and used_ms <= lifted_ms for recovered_ms, lifted_ms in self.lifted)
 
     def includes(self, at_ms: int) -> bool:
         return self.is_in_open_pause(at_ms) or any(from_ms <= at_ms <= until_ms for from_ms, until_ms in self.ended)
