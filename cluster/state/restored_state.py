@@ -109,6 +109,7 @@ class Options:
     - With `sends_notice`, a restore fences those of them that were down at its time.
     - With `trial`, it is only a rehearsal, and forgets the former machines.
     - `has_directories_apart` is for `migrations.upgrade_records`, and `lost_facts` for `site.lost_facts`.
+    - With `is_for_comparison`, no node gets the state, so the tokens stay as they are. They are most of the work.
     - `line` goes into the new incarnation's `Origin`.
     - `stopped_ms`: the operator states that no former node has run since then. No data can show that, since an archive
       also ends when the share is lost. `seen_running_ms` is when a former node has answered this machine.
@@ -124,6 +125,7 @@ class Options:
     has_directories_apart: bool = False
     lost_facts: FactsWithOwners | None = None
     line: origins.TakenLine = field(default_factory=origins.TakenLine)
+    is_for_comparison: bool = False
     stopped_ms: int | None = None
     seen_running_ms: int = 0
     spared_peers: tuple[str, ...] = ()
@@ -303,6 +305,8 @@ class _StateConverter:
         conversions |= {REQUESTS: self._convert_request, CLIENTS: self._convert_request_client}
         if self._options.trial is not None:
             conversions[MACHINES.name] = _drop_record
+        if self._options.is_for_comparison:
+            del conversions[TOKENS.name]
         if self._is_clock_earlier:
             conversions |= dict.fromkeys(_list_tables(Restore.EMPTIED_IF_CLOCK_IS_EARLIER), _drop_record)
         return conversions

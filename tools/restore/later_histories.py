@@ -496,5 +496,6 @@ def _apply_restore(state: State, *, keeps_codes: bool) -> State:
     member = Member("restored", "", "")
     now_ms = state.position.stamp_ms
     successor = Successor(identity.incarnation_counter + 1, identity.incarnation_id, "0" * 32, member, now_ms)
-    restored, _ = reincarnate(state, successor, Options(counter_jump=0, keep_one_time_codes=keeps_codes))
+    options = Options(counter_jump=0, keep_one_time_codes=keeps_codes, is_for_comparison=True)
+    restored, _ = reincarnate(state, successor, options)
     return restored

@@ -1,8 +1,9 @@
 """Gives a replaced cluster's users their names in the new cluster, so that the two states can be compared.
 
-Otherwise a user whom only one side has renamed would look deleted, and repeated rules would name somebody else.
+Otherwise a user whom only one side has renamed would look deleted.
 """
 
+from collections.abc import Iterable
 from typing import Final
 
 from cluster.state.apply import State
@@ -18,8 +19,9 @@ _TEMPORARY_PREFIX: Final = "\n"
 
 def align_user_names(old: State, new: State, parted_ms: int) -> tuple[State, dict[str, str]]:
     """Return the old side with the new side's names, and the name that each renamed user has had on the old side."""
-    old_names = _names_by_permanent_id(old)
-    new_names = _names_by_permanent_id(new)
+    changed = sorted(old.list_changed_keys(new, USERS) | old.list_changed_keys(new, PERMANENT_IDS))
+    old_names = _names_by_permanent_id(old, changed)
+    new_names = _names_by_permanent_id(new, changed)
     transaction = old.begin_draft()
     for identifier, name in old_names.items():
         if identifier not in new_names and existing_user(transaction, name).created_ms <= parted_ms:
@@ -42,8 +44,9 @@ def align_user_names(old: State, new: State, parted_ms: int) -> tuple[State, dic
     return old.with_transaction(transaction), {name: former for former, name in moving.items()}
 
 
-def _names_by_permanent_id(state: State) -> dict[bytes, str]:
-    return {permanent_id(state, key.decode()): key.decode() for key in state.keys(USERS)}
+def _names_by_permanent_id(state: State, keys: Iterable[bytes]) -> dict[bytes, str]:
+    names = (key.decode() for key in keys if state.read_packed(USERS, key) is not None)
+    return {permanent_id(state, name): name for name in names}
 
 
 def _rename(transaction: Transaction, former: str, name: str) -> None:
