@@ -77,7 +77,12 @@ MUTANTS = (
     *_of(
         RETURNING,
         "tests/rules/test_returning_users.py",
-        ("former_groups_forgotten", editing(former_ties.ties_at_deletion, ", *groups))", ",))"), _RULES, LIFTED),
+        (
+            "former_groups_forgotten",
+            editing(former_ties.ties_at_deletion, "list_local_groups(details, earlier)", "earlier.groups"),
+            _RULES,
+            LIFTED,
+        ),
         ("former_rules_forgotten", editing(named_users.with_groups, "users | possible", "users"), _RULES, LIFTED),
         (
             "former_groups_grant",

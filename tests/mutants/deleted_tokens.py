@@ -2,7 +2,7 @@
 
 from msgspec.structs import replace
 
-from cluster.node.restore.revocations import repeating
+from cluster.node.restore.revocations import of_token_secrets, repeating
 from cluster.state import restored_state
 from cluster.state.app import store_app
 from cluster.state.break_in import reviews
@@ -244,7 +244,7 @@ MUTANTS = (
     ),
     _revoked(
         "forget_later_deletions_in_a_restore",
-        editing(restored_state._StateConverter.records, "sorted(self._deleted_later)", "()"),
+        editing(of_token_secrets.SecretComparison.compare, "for key in changed:", "for key in ():"),
         "a_restore_keeps_what_was_added_and_revoked_after_its_recovery_point[backup]",
         REVIVED,
     ),
@@ -330,7 +330,7 @@ MUTANTS = (
     ),
     _ended(
         "know_a_former_holder_only_by_id",
-        editing(ended_secrets._identify_holder, "for name in names]", "for name in names[:1]]"),
+        editing(ended_secrets.identify_holder, "for name in names]", "for name in names[:1]]"),
         "an_ended_assignment_returns_only_when_it_is_revived[_delete_and_add]",
         REASSIGNED,
     ),

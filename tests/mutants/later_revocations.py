@@ -2,12 +2,13 @@
 
 from cluster.node.histories import line
 from cluster.node.restore import restored_node
-from cluster.node.restore.revocations import choice, comparison, ledger
+from cluster.node.restore.revocations import choice, comparison, ledger, of_deleted_users, of_users
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
 from tools.restore import later_histories
 
 _TESTS = "tests/recovery/test_revocations.py::test_"
+_ABSENT = "tests/recovery/test_absent_subjects.py::test_"
 _ACROSS = "tests/recovery/test_across_recoveries.py::test_"
 
 
@@ -16,6 +17,31 @@ def _row(name, edit, test, complaint="revocations: "):
 
 
 MUTANTS = (
+    _row(
+        "recovery_forgets_newer_users",
+        (comparison.Comparison._compare, "for name in names:", "for name in ():"),
+        f"{_ABSENT}a_repeated_import_gives_what_it_would_without_the_restore[disabled-False]",
+    ),
+    _row(
+        "recovery_forgets_what_staff_have_ended",
+        (of_users.compare_details, "own.ended != other.ended", "False"),
+        f"{_ABSENT}a_repeated_import_gives_what_it_would_without_the_restore[left-True]",
+    ),
+    _row(
+        "recovery_forgets_users_who_were_deleted_then",
+        (of_deleted_users.find_kept, "restored.count(DELETED_USERS)", "False"),
+        f"{_ABSENT}a_token_that_went_to_a_colleague_does_not_return_with_its_deleted_user",
+    ),
+    _row(
+        "recovery_undoes_a_reported_loss",
+        (choice.Answer.undoes, "not revocation.is_loss and ", ""),
+        f"{_ABSENT}its_caller_can_be_undone_unless_it_is_a_loss[False-lost]",
+    ),
+    _row(
+        "recovery_charges_customers_to_the_site",
+        (choice._limit_each_name_space, "application_of(revocation.user)", '""'),
+        "tests/recovery/test_owned_users.py::test_after_a_break_in_each_name_space_has_its_own_limit",
+    ),
     _row(
         "recovery_repeats_no_revocation",
         (restored_node.begin_incarnation, "recovered.revocations", "()"),

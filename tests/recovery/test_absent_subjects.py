@@ -126,7 +126,8 @@ def test_its_caller_can_be_undone_unless_it_is_a_loss(site, step, is_newer):
     site.import_files()
     site.go_back(*UNDO_SCRIPT)
     site.import_files()
-    assert site.list_closed_gates() == ({"token", "phone"} if step == "lost" else set())
+    closed = {"token", "phone"} if step == "lost" else set()
+    assert site.list_closed_gates() == closed, "revocations: the wrong ones are undone"
 
 
 def test_the_deletion_of_a_newer_token_can_be_lifted(site):
@@ -191,7 +192,7 @@ def test_a_token_that_went_to_a_colleague_does_not_return_with_its_deleted_user(
     site.commit(AssignToken(site.state.read(TOKENS, site.hardware["ida"].encode()).serial, "jon"))
     site.go_back()
     site.commit(RestoreUser("ida"))
-    assert site.list_working("ida") == []
+    assert site.list_working("ida") == [], "revocations: the colleague's token has returned"
 
 
 def test_a_token_that_was_revived_under_another_id_stays(site):

@@ -153,4 +153,5 @@ def test_after_a_break_in_each_name_space_has_its_own_limit(site):
 
     choice = prepare(request, Purpose.RESTORE, Output(as_json=True), site.now_ms).choice
 
-    assert {each.user for each in choice.kept} == {*employees, *map(owned, NAMES[:4])}
+    restricted = {each.user for each in choice.kept}
+    assert restricted == {*employees, *map(owned, NAMES[:4])}, "revocations: the limit is shared"

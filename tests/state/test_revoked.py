@@ -2,7 +2,10 @@
 
 import pytest
 
-from cluster.state.codes_used_later import LaterTokenUse
+from cluster.node.histories.history import History
+from cluster.node.restore.revocations.comparison import Comparison
+from cluster.node.restore.revocations.offers import OtherHistory
+from cluster.node.restore.revocations.repeating import repeat_revocations
 from cluster.state.core.commands import VERSION
 from cluster.state.core.records import Role
 from cluster.state.core.results import Code, Reason
@@ -44,6 +47,7 @@ from tests.support.state.fixtures import SECRET, Driver, hotp, reloaded
 from tests.support.state.importing import Company
 from tests.support.state.phones import BACKUP, PHONE
 from tests.support.state.restored import successor
+from tools.restore.site_editor import edit_site_file
 
 REVIVED = "a revoked secret has returned"
 ENABLED = "an import has enabled the user"
@@ -141,13 +145,12 @@ def test_the_console_and_the_helpdesk_revive_nothing(site):
 @pytest.mark.parametrize("later_data", ["backup", "archive"])
 def test_a_restore_keeps_what_was_added_and_revoked_after_its_recovery_point(site, later_data):
     backup = reloaded(site.state)
-    later = LaterTokenUse()
-    if later_data == "archive":
-        later.follow(site.state, backup)
+    later = OtherHistory(History(backup.identity.cluster_id, 1, "later"), Comparison(backup, 0, edit_site_file), backup)
+    later.follow(site.state if later_data == "archive" else backup.copy())
     site.ok(EraseToken(site.put(AddToken, "ben", b"l" * 20).token_id))
-    if later_data == "backup":
-        later.follow(site.state, backup)
-    restored = Driver(reloaded(reincarnate(backup, successor(site.now_ms), Options(), later)[0]))
+    state, _ = reincarnate(backup, successor(site.now_ms), Options())
+    repeat_revocations(state, [finding.revocation for finding in later.conclude(site.state)])
+    restored = Driver(reloaded(state))
     restored.now_ms = site.now_ms
     command = PutToken("ben", TokenType.HOTP, period_s=0, secret=b"l" * 20)
     assert restored.run(command, request_id="import", generated=bytes(10)).field == "secret_revoked", REVIVED
