@@ -5,7 +5,7 @@ from cluster.state import codes_used_later, restored_state
 from cluster.state.tokens import serial_numbers, used_codes
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
-from tools.restore import differences, history_finder, later_histories, preparation, restore_run
+from tools.restore import history_finder, later_histories, preparation, restore_run
 
 _FORGED = "a_forged_backup_hides_nothing_stops_nothing_and_moves_tokens_only_so_far"
 # fmt: off
@@ -17,8 +17,6 @@ _ROWS = (
     ("later_ignores_renamed_nodes", history_finder.HistoryFinder.search_known_places,
      "self._search_renamed(self._request.node_directory)", "pass",
      "a_history_under_other_keys_adds_one_jump_and_retires_the_key"),
-    ("later_lists_inherited_changes", differences._without_inherited, "not in inherited", "not in ()",
-     "an_abandoned_history_lists_a_secret_only_if_it_has_changed_that_itself"),
     ("later_takes_the_abandoned_history", choosing.limit_to_origin, "origin is None", "True",
      "a_time_before_a_restored_sites_first_backup_is_not_taken_from_the_abandoned_history"),
 )

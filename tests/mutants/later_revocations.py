@@ -5,7 +5,7 @@ from cluster.node.restore import restored_node
 from cluster.node.restore.revocations import choice, comparison, ledger, of_deleted_users, of_users
 from tests.mutants.credentials import editing
 from tests.mutants.mutant import Mutant, Test
-from tools.restore import later_histories
+from tools.restore import differences, later_histories
 
 _TESTS = "tests/recovery/test_revocations.py::test_"
 _ABSENT = "tests/recovery/test_absent_subjects.py::test_"
@@ -73,6 +73,12 @@ MUTANTS = (
         "recovery_loses_what_an_attempt_could_not_read",
         (ledger.RevocationLedger._pass_recovery, "elif is_read:", "else:"),
         f"{_ACROSS}what_a_recovery_could_not_read_is_in_force_at_the_second_attempt",
+        "line: ",
+    ),
+    _row(
+        "recovery_lists_inherited_changes",
+        (differences._without_inherited, "not in inherited", "not in ()"),
+        f"{_ACROSS}what_a_first_attempt_has_lacked_from_its_start_is_no_change",
         "line: ",
     ),
     _row(

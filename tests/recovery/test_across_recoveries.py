@@ -124,6 +124,20 @@ def test_a_revocation_that_a_recovery_has_brought_back_has_its_first_caller(site
     assert callers_of(site.go_back(KEEP)["kept_revocations"]) == {("script", "user_disabled", "anna")}
 
 
+def test_what_a_first_attempt_has_lacked_from_its_start_is_no_change(site):
+    monday = site.point
+    site.commit(PutUser("ida", Presence.EXISTING, (("group", "sales"),)))
+    site.mark()
+    tuesday, site.point = site.point, monday
+    site.go_back(KEEP)
+    site.point = tuesday
+
+    report = site.go_back(KEEP)
+
+    subjects = {row["subject"] for row in (*report["undone"], *report["kept_revocations"])}
+    assert "ida" not in subjects, "line: the first attempt is said to have changed it"
+
+
 def test_a_failover_only_names_what_a_practice_copy_has_revoked(site):
     copy = site.practice(DeleteUser("ida"), DisableUser("anna"))
 
