@@ -148,8 +148,8 @@ def main() -> int:
     with ExitStack() as stack:
         folder = options.results or Path(stack.enter_context(tempfile.TemporaryDirectory()))
         folder.mkdir(parents=True, exist_ok=True)
-        # An agent sets GRPC_VERBOSITY for its services, which start as copies only if the original has it too.
-        environment = {ADDRESS: "", "GRPC_VERBOSITY": "NONE"}
+        # An agent hands these on to its services, which start as copies only if the original has them too.
+        environment = {ADDRESS: "", "GRPC_VERBOSITY": "NONE", "GRPC_ENABLE_FORK_SUPPORT": "0"}
         if options.release:
             environment["PYTHONPATH"] = program = stack.enter_context(tempfile.TemporaryDirectory())
             environment["PYTHONSAFEPATH"] = "1"
