@@ -96,6 +96,12 @@ def run_side_by_side(plans: Iterable[Plan], jobs: int, environment: dict[str, st
         yield wait_for_one()
 
 
+def wait_for_histories() -> None:
+    """After Ctrl-C, they stop their sites, for which they need the warm process."""
+    for process in multiprocessing.active_children():
+        process.join()
+
+
 def parse_seeds(text: str) -> range:
     first, _, last = text.partition("-")
     if not (seeds := range(int(first), int(last or first) + 1)):
@@ -155,6 +161,7 @@ def main() -> int:
             environment["PYTHONSAFEPATH"] = "1"
             extract(HERE / options.release / "program.tar.xz", Path(program))
         environment = stack.enter_context(warm(environment))
+        stack.callback(wait_for_histories)
         for result in run_side_by_side(plans, options.jobs, environment, folder):
             print(*result.violations, result.describe(), sep="\n\n", flush=True)
             finished.append(result)
