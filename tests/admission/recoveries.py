@@ -71,6 +71,7 @@ def let_rejoin(history: History, machines: list[Machine], *options: str) -> None
 
 def rejoin(history: History, machine: Machine, *options: str) -> None:
     history.site.add_node(machine, "rejoin", "--dir", machine.node, *options)
+    machine.has_changed_cluster = True
     if options:
         history.model.note_event(f"{machine.name} rejoins with {' '.join(options)}")
 
@@ -194,6 +195,7 @@ def undo_caller(history: History, deck: Deck, point: Point | None = None) -> Non
 
 def fail_over_to(history: History, machine: Machine, *options: str, point: int | None = None) -> None:
     history.site.run("failover", "--dir", machine.node, "--yes", *options)
+    machine.has_changed_cluster = True
     history.site.start([machine])
     history.record_recovery(f"fails over {' '.join(options)}".strip(), point)
 

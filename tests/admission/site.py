@@ -57,6 +57,7 @@ class Machine:
         self.kek, self.credentials = self.folder / "etc/watchword/kek.key", self.folder / "credentials"
         self.configuration = self.node / "watchword.toml"
         self.processes: dict[str, Process] = {}
+        self.has_changed_cluster = False  # by `rejoin` or `failover`, since its agent last followed one
         for folder in (self.node.parent, self.kek.parent, self.credentials, self.folder / "root"):
             folder.mkdir(parents=True)
         (self.credentials / "watchword.kek").symlink_to(self.kek)
@@ -78,6 +79,15 @@ class Machine:
         self.configure_agent()
         program = Path(__file__).with_name("warm_agent.py")
         self._start("agent", program, "agent", "--dir", self.agent, "--node", self.configuration)
+
+    def enroll_agent_if_refused(self) -> None:
+        """On an installed machine, `rejoin` and `failover` do this. With --dir, they know of no agent."""
+        if self.has_changed_cluster and " is revoked" in self.processes["agent"].output:
+            self.has_changed_cluster = False
+            self.processes["agent"].end()
+            self.processes.pop("agent").close()
+            shutil.rmtree(self.agent / "client")
+            self.start_agent()
 
     def configure_agent(self) -> None:
         self.agent.mkdir(exist_ok=True)
@@ -301,12 +311,16 @@ class Site:
         """Wait until every machine has applied the site file."""
 
         def have_applied() -> bool:
+            for machine in self.machines:
+                machine.enroll_agent_if_refused()
             listed = self.caller().list_machines()
             names = {machine.name for machine in self.machines}
             current = {each.name for each in listed.machines if _has_applied(each, listed)}
             return names <= current
 
         wait_for(have_applied, "the agents")
+        for machine in self.machines:
+            machine.has_changed_cluster = False
 
     def stop(self, machines: list[Machine], *, kill: bool = False) -> None:
         for machine in machines:
