@@ -46,14 +46,17 @@ def run_restore(history: History, attempt: Callable[..., CompletedProcess[str]],
     `attempt` takes further options. A copy's answer is lost with that copy.
     """
     done = attempt()
-    question = done.stdout + done.stderr
+    question, answers = done.stdout + done.stderr, []
     if done.returncode and "--from-incarnation" in question:
         named = {name for name in history.open_copies if name in question}
         if not named:
             history.note_violation("a restore asks for the history, but names no copy that is still in doubt", question)
         if not is_copy:
             history.open_copies -= named
-        done = attempt("--from-incarnation", history.lost_incarnation)
+        answers += "--from-incarnation", history.lost_incarnation
+        done = attempt(*answers)
+    if done.returncode and "has made no revocation" in done.stdout + done.stderr:
+        done = attempt(*answers, "--keep-revocations")  # the name of the undone caller is not misspelled
     return output_of(done)
 
 
