@@ -19,7 +19,7 @@ from cluster.state.tokens.commands import ConfirmToken, DisableToken, ResyncToke
 from tests.support.state.accounts import CLIENTS, CONSOLE, HOUR_MS, PORTAL, Accounts
 from tests.support.state.fixtures import Driver, hotp
 from tests.support.state.restored import restore
-from tests.support.state.skipping import SHARED_CODE, SHARING_SECRETS, skip_codes
+from tests.support.state.skipping import SHARED_CODE, SHARING_SECRETS, lose_token, skip_codes
 
 FRONTEND = CLIENTS[Role.FRONTEND]
 SIGN_INS = {
@@ -170,3 +170,13 @@ def test_names_beyond_the_tables_limit_always_count(monkeypatch):
     for name in ["first", "second"] * 10:
         at_shop(cluster, name)
     assert (spent(cluster), cluster.state.count(BUDGET_SHARES)) == (15, 1)
+
+
+def test_a_token_that_is_added_again_after_a_recovery_skips_its_codes_without_a_lockout():
+    cluster = new_cluster()
+    lose_token(cluster, 4, 20)
+    cluster.add_hotp("anna")
+    assert {at_shop(cluster, "anna", hotp(counter)) for counter in range(5, 25)} == {Reason.RESTORED}
+    assert not is_counted(cluster)
+    assert at_shop(cluster, "anna", hotp(4)) not in {Reason.RESTORED, Reason.ACCEPTED}
+    assert at_shop(cluster, "anna", hotp(25)) is Reason.ACCEPTED

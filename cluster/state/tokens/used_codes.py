@@ -168,7 +168,11 @@ def refuse_used(reads: Reads, token: Token, context: Context) -> Token:
         claim_max = now + UNPROVEN_STEPS_MAX
         token = replace(token, hidden=tuple(sorted({*token.hidden, *ahead})))
     claimed = max(accepted, record.claimed) if record.claimed <= claim_max else accepted
-    return with_progress(token, progress_of(token, record).merge(Progress(accepted, claimed, claimed)))
+    used = Progress(accepted, claimed, claimed)
+    if token.type is TokenType.HOTP and context.command_version >= features.COUNTED_GUESSES:
+        # Only a recovery claims codes in the record. The holder may have to press through them, without a lockout.
+        used = used._replace(claimed=accepted)
+    return with_progress(token, progress_of(token, record).merge(used))
 
 
 def take_from_stock(reads: Reads, token: Token, context: Context) -> Token:

@@ -7,7 +7,7 @@ from cluster.state.sessions.commands import OpenByCode
 from cluster.state.tokens.commands import ConfirmToken, DisableToken, ResyncToken
 from tests.support.state.accounts import CLIENTS, PORTAL
 from tests.support.state.fixtures import hotp
-from tests.support.state.skipping import SHARED_CODE, SHARING_SECRETS, skip_codes
+from tests.support.state.skipping import SHARED_CODE, SHARING_SECRETS, lose_token, skip_codes
 
 
 def a_recovery_has_skipped_many_codes(site):
@@ -21,6 +21,14 @@ def a_recovery_has_skipped_many_codes(site):
     site.verify("anna", hotp(200))
     site.run(ResyncToken(active, hotp(1), hotp(2)))
     site.run(ConfirmToken(pending, hotp(0, b"ben".ljust(20))))
+
+
+def a_token_is_added_again_after_a_recovery(site):
+    site.add_user("anna")
+    lose_token(site, 4, 20)
+    site.log = None
+    site.add_hotp("anna")
+    site.verify("anna", hotp(5))
 
 
 def one_name_fails_often(site):
@@ -47,6 +55,7 @@ def a_denied_group_has_a_member_from_an_unknown_domain(site):
 
 SCENARIOS = (
     a_recovery_has_skipped_many_codes,
+    a_token_is_added_again_after_a_recovery,
     one_name_fails_often,
     two_tokens_show_one_code,
     a_denied_group_has_a_member_from_an_unknown_domain,
