@@ -5,7 +5,6 @@ import json
 import shutil
 import sys
 import time
-from dataclasses import replace
 
 import pytest
 
@@ -16,55 +15,11 @@ from tests.support.end_to_end.fixtures import start
 from tests.support.end_to_end.running import Process, code, enrol, free_ports, wait_for
 from tests.support.haproxy import proxy
 from tests.support.locations.commands import command, readiness, run, until
-from watchword.errors import Unavailable, WatchwordError
-from watchword.internal_client import InternalClient
+from tests.support.locations.returning import ALL, is_accepted, problems_of, restore, serve, until_archived, use_folder
+from watchword.errors import Unavailable
 
 __all__ = ["proxy", "start"]
 pytestmark = [pytest.mark.long, pytest.mark.timeout(500)]
-ALL = (1, 2, 3)
-
-
-def use_folder(cluster, folder, numbers=ALL):
-    folder.mkdir(mode=0o750, exist_ok=True)
-    for number in numbers:
-        with (cluster.node(number) / "watchword.toml").open("a") as file:
-            file.write(f'\n[backups]\ndirectory = "{folder}"\n')
-
-
-async def until_archived(cluster, folder):
-    async with cluster.client() as client:
-        await client.add_user(f"marker-{time.time_ns()}")
-        index = (await client.get_status()).node.applied_index
-
-    def has_it():
-        tips = (int(each.stem.rpartition("-")[2]) for each in folder.glob("*.archive"))
-        return any(folder.glob("*.verified")) and max(tips, default=0) >= index
-
-    await asyncio.to_thread(wait_for, has_it, "the archive")
-
-
-def restore(cluster, source, directory, *options):
-    done = command(cluster, "restore", source, "--dir", directory, "--kek", cluster.directory / "kek.key", *options)
-    assert done.returncode == 0, done.stderr
-    return done
-
-
-def serve(cluster, directory):
-    cluster.further.append(process := Process("serve", "--config", str(directory / "watchword.toml")))
-    return process
-
-
-def problems_of(cluster):
-    return {each["name"]: each for each in json.loads(command(cluster, "status", "--json").stdout)["problems"]}
-
-
-async def is_accepted(cluster, endpoint, user, passcode):
-    """Ask as a new program, which has seen no later incarnation."""
-    async with InternalClient(replace(cluster.profile.at(endpoint), incarnation_file=None), timeout_s=1.0) as client:
-        try:
-            return (await client.verify(user, passcode)).accepted
-        except WatchwordError:
-            return False
 
 
 async def test_two_former_nodes_return_behind_the_load_balancer_and_accept_nothing(proxy, tmp_path):

@@ -7,10 +7,10 @@ import sys
 import pytest
 
 from cluster.node.histories.fencing import AGAIN_S
-from tests.failover.test_returning_nodes import is_accepted, problems_of, restore, serve, until_archived, use_folder
 from tests.support.end_to_end.fixtures import start
 from tests.support.end_to_end.running import Process, code, enrol, free_ports, wait_for
 from tests.support.locations.commands import command, readiness, run, until
+from tests.support.locations.returning import is_accepted, problems_of, restore, serve, until_archived, use_folder
 from watchword.internal_client import InternalClient
 from watchword.profile import load_profile
 

@@ -16,8 +16,8 @@ from cluster.state.tokens.records import TOKENS, Token, TokenStatus, TokenType
 from cluster.state.users.commands import DisableUser
 from datastore.keys import KeyRing, new_kek
 from factors.otp import Algorithm
-from tests.node.test_histories import Site, contents, fail_over, live, restore, work
 from tests.support.node.archive_stage import KEYS, PATH
+from tests.support.node.histories import Site, contents, fail_over, live, restore, work
 from tests.support.state.fixtures import CLUSTER_ID, OPERATOR
 
 __all__ = ["live"]
