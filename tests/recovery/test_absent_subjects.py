@@ -130,6 +130,24 @@ def test_its_caller_can_be_undone_unless_it_is_a_loss(site, step, is_newer):
     assert site.list_closed_gates() == closed, "revocations: the wrong ones are undone"
 
 
+@pytest.mark.parametrize("step", [step for step in STEPS if step != "restored"])  # a namesake lifts no deletion
+def test_a_user_who_was_lost_and_imported_again_keeps_the_later_revocations(site, step):
+    site.mark()
+    site.import_files()
+    site.work()
+    with_user = site.state.position.index
+    site.go_back(KEEP)
+    site.import_files()
+    for command in STEPS[step](site.token_id):
+        site.commit(command)
+    closed = None if step == "deleted" else site.list_closed_gates()
+
+    site.point = with_user
+    site.go_back(KEEP)
+
+    assert (site.list_closed_gates() if site.has_user("zoe") else None) == closed, "revocations: they differ"
+
+
 def test_the_deletion_of_a_newer_token_can_be_lifted(site):
     site.mark()
     site.import_files()

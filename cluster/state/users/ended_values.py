@@ -87,6 +87,10 @@ def _with_given_groups(field: str, allowed: list[str], details: UserDetails, rec
     return text if FIELDS[field].parse(text) is not None else ";".join(allowed)
 
 
+def has_ended(record: EndedValues, field: str, value: str) -> bool:
+    return not {_ANYTHING, _digest_of(field, value)}.isdisjoint(record.ended)
+
+
 def is_pin_ended(reads: Reads, user_id: str) -> bool:
     """Whether the user has no PIN, because it was taken away."""
     key = user_id.encode()

@@ -47,7 +47,7 @@ _OTHER_TABLES: Final[tuple[Table[Any], ...]] = (*_SITE_TABLES, *_FORMER_TABLES, 
 _USER_TABLE_NAMES: Final = frozenset(table.name for table in of_users.TABLES)
 _WATCHED_TABLE_NAMES: Final = _USER_TABLE_NAMES | {table.name for table in _OTHER_TABLES}
 TOKEN_KINDS: Final = frozenset({Kind.TOKEN_DELETED, Kind.TOKEN_DISABLED, Kind.TOKEN_UNASSIGNED})
-_ECHOED_KINDS: Final = frozenset({Kind.USER_DISABLED, Kind.VALUE_ENDED})
+_ECHOED_KINDS: Final = frozenset({Kind.USER_DISABLED, Kind.GROUP_LEFT, Kind.VALUE_ENDED})
 _ACCESS_KINDS: Final = frozenset({Kind.RULES_CHANGED, Kind.GROUPS_CHANGED})
 # The events by which a caller makes a revocation of these kinds, even if another caller has made it already.
 _CONFIRMED_BY: Final[Mapping[str, tuple[Kind, ...]]] = {

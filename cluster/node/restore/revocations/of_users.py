@@ -128,11 +128,29 @@ def compare_users(matcher: UserMatcher, later: Reads, names: Collection[str], no
             own = read_account(matcher.restored, match.name)
             other = read_account(later, later_name)
             yield from compare_barriers(match.name, own, other, now_ms)
-            if match.is_same:
-                yield from compare_details(match.name, own, other, now_ms)
+            for revocation in compare_details(match.name, own, other, now_ms):
+                if match.is_same or _counts_for_namesake(revocation, own, other):
+                    yield revocation
     for name in names:
         if name not in present and matcher.has_user(name):
             yield _revoke_user(Kind.USER_DELETED, name)
+
+
+def _counts_for_namesake(revocation: Revocation, own: Account, other: Account) -> bool:
+    """A later namesake may be the same person, whom an earlier recovery has lost and an import has added again.
+
+    So what was taken from the namesake counts, but not what the namesake never had.
+    """
+    detail = revocation.target.detail
+    match revocation.kind:
+        case Kind.GROUP_LEFT:
+            return ended_values.has_ended(other.ended, "group", detail)
+        case Kind.PHONE_CHANGED:
+            phones = (phone for phone in own.details.phones if detail in _list_numbers([phone]))
+            return any(ended_values.has_ended(other.ended, "phone", phone) for phone in phones)
+        case Kind.EMAIL_CHANGED:
+            return ended_values.has_ended(other.ended, "mail", own.details.mail)
+    return revocation.kind in {Kind.GROUP_JOINED, Kind.VALUE_ENDED}
 
 
 def compare_deleted_users(restored: State, later: State, names: Collection[str], now_ms: int) -> Iterator[Revocation]:
