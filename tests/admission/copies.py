@@ -7,9 +7,8 @@ from functools import partial
 from tests.admission.deck import Deck
 from tests.admission.history import History
 from tests.admission.recoveries import fail_over, lose_the_site, name_keys, restore_latest, run_restore
-from tests.admission.site import OPERATOR, Machine
+from tests.admission.site import OPERATOR, Machine, wait_for
 from tests.admission.situations import Situation, has_gone_on
-from tests.support.end_to_end.running import wait_for
 
 NOTICE_S = 30  # a restored node has sent its notice several times by then
 

@@ -60,13 +60,17 @@ class Deck:
             self._play(next(each for each in self._draws if each.play is function))
 
     def play_the_rest(self) -> None:
+        """Play each draw that hasn't come up, if it has a subject or can prepare one."""
+        for each in self._unplayed():
+            if not self._play(each) and each.prepare:
+                with suppress(NothingToDraw):
+                    each.prepare(self._history)
+                self._play(each)
+
+    def play_every_draw(self) -> None:
         """Go on until every draw has been played. Other changes give a subject to those that have none."""
         for _ in range(50):
-            for each in self._unplayed():
-                if not self._play(each) and each.prepare:
-                    with suppress(NothingToDraw):
-                        each.prepare(self._history)
-                    self._play(each)
+            self.play_the_rest()
             if not self._unplayed():
                 return
             self.play(5)

@@ -18,9 +18,8 @@ from tests.admission.history import History, Point
 from tests.admission.keys import BackupKey
 from tests.admission.model import Change
 from tests.admission.profiles import PRISTINE, STAFF
-from tests.admission.site import Caller, Machine, output_of
+from tests.admission.site import Caller, Machine, output_of, wait_for
 from tests.admission.users import INTRANET, PROGRAMS
-from tests.support.end_to_end.running import wait_for
 from watchword import WatchwordError
 
 

@@ -84,7 +84,7 @@ def play_rounds(history: History, deck: Deck, plan: Plan) -> None:
         history.check_changed()
 
 
-def run_history(root: Path, plan: Plan, environment: dict[str, str]) -> History:
+def run_history(root: Path, plan: Plan, environment: dict[str, str], *, plays_every_draw: bool = False) -> History:
     """Returns once the history has ended, and its site has stopped."""
     history = History(plan.seed, Site(root, environment, plan.nodes), plan.release)
     with ExitStack() as stack:
@@ -93,7 +93,9 @@ def run_history(root: Path, plan: Plan, environment: dict[str, str]) -> History:
             found_site(history, stack)
             deck = Deck(history)
             play_rounds(history, deck, plan)
-            if not plan.release:  # it lacks some of the draws
+            if plays_every_draw:
+                deck.play_every_draw()
+            elif not plan.release:  # it lacks some of the draws
                 deck.play_the_rest()
             history.check(is_last=True)
         except Exception:  # noqa: BLE001 - a refusal or an error that the history doesn't expect is a finding too

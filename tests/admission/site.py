@@ -9,6 +9,7 @@ import signal
 import subprocess
 import threading
 import time
+from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
@@ -16,7 +17,8 @@ import httpx
 import tomlkit
 from prometheus_client.parser import text_string_to_metric_families
 
-from tests.support.end_to_end.running import WAIT_S, Process, wait_for
+from tests.support.end_to_end import running
+from tests.support.end_to_end.running import WAIT_S, Process
 from tests.support.radius.asking import free_udp_ports
 from tests.warm_start import COMMAND
 from watchword import BlockingClient, WatchwordError, load_profile
@@ -26,6 +28,12 @@ CALL_S = 30
 OPERATOR = "oncall"
 # Several sites share the processors. With this timing, their nodes do less while idle, and keep their leaders.
 RELAXED_RAFT = {"heartbeat_ms": 300, "election_timeout_min_ms": 1500, "election_timeout_max_ms": 3000}
+POLL_S = 0.15
+
+
+def wait_for(condition: Callable[[], bool], what: str) -> None:
+    """Looks less often than other tests do, since each look is a call that a node must answer."""
+    running.wait_for(lambda: condition() or time.sleep(POLL_S), what)
 
 
 class Caller:
@@ -202,7 +210,8 @@ class Site:
 
     def note_calls(self, metrics: str) -> None:
         """Note the calls that a node has answered with success."""
-        for family in text_string_to_metric_families(metrics):
+        calls = (line for line in metrics.splitlines(keepends=True) if line.startswith("watchword_calls_total"))
+        for family in text_string_to_metric_families("".join(calls)):
             for sample in family.samples:
                 if sample.name == "watchword_calls_total" and sample.value and sample.labels["status"] == "OK":
                     self.calls_seen.add(sample.labels["method"])

@@ -15,7 +15,7 @@ SEED = 1
 def test_whoever_was_shut_out_stays_out_and_everybody_else_gets_in(tmp_path_factory):
     root = tmp_path_factory.mktemp("site")
     plan = Plan(SEED, nodes=3, hand=deal(SEED, DECKS[3], len(DECKS[3])), changes=10)
-    history = run_history(root, plan, environment={})
+    history = run_history(root, plan, environment={}, plays_every_draw=True)
 
     problems = [*history.violations]
     problems += [f"{name} is neither drawn nor excused in excuses.py" for name in find_missing(history.site)]
