@@ -9,7 +9,7 @@ from pathlib import Path
 import tomlkit
 
 from tests.admission.deck import draw
-from tests.admission.history import History
+from tests.admission.history import History, NothingToDraw
 from tests.admission.keys import CONTROL_ADDRESS, ApiKey, BackupKey, Certificate, GatewaySecret, MachineCertificate
 from tests.admission.profiles import PAGES, STAFF
 from tests.admission.site import OPERATOR
@@ -145,10 +145,12 @@ def import_gateway(history: History) -> None:
     history.issue("desk", GatewaySecret(history.new_name("secret "), name, address, secret))
 
 
-@draw(needs_all_machines=True)
+@draw(needs_all_machines=True, prepare=add_gateway)
 def move_gateway(history: History) -> None:
     """The gateway gets another address and secret, by the console's call."""
     former, address, desk = pick_gateway(history), new_gateway_address(history), history.site.caller("desk")
+    if name_secret_of(history, former.gateway) != former.gateway:
+        raise NothingToDraw  # only the site file can change this one
     application = site_pb2.EditableApplication(kind="radius", peers=[address])
     changed = desk.change_application(former.gateway, application, desk.list_machines().revision, new_secret=True)
     secret = GatewaySecret(history.new_name("secret "), former.gateway, address, changed.secret)
