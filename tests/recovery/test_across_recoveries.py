@@ -4,12 +4,14 @@ import pytest
 
 from cluster.node.restore.revocations.comparison import Comparison
 from cluster.state.members.origins import origins_of
+from cluster.state.sign_in.commands import ImportPin
+from cluster.state.sign_in.records import PINS
 from cluster.state.tokens.commands import DeleteToken
-from cluster.state.users.commands import DeleteUser, DisableUser, EnableUser, Presence, PutUser, RestoreUser
+from cluster.state.users.commands import AddUser, DeleteUser, DisableUser, EnableUser, Presence, PutUser, RestoreUser
 from cluster.state.users.records import USER_DETAILS
 from datastore.backups.files import BackupFiles
 from datastore.backups.listing import list_directory
-from tests.recovery.revoking_site import PHONE, SCRIPT, RevokingSite
+from tests.recovery.revoking_site import FIRST_PIN, PHONE, SCRIPT, RevokingSite
 from tools.restore import offer_question
 from tools.times import moment
 
@@ -43,7 +45,7 @@ class Site(RevokingSite):
         vars(self).update(site)
         self.clock.seconds += 60
         self.restart()
-        self.work()
+        self.look()
         return name
 
 
@@ -136,6 +138,28 @@ def test_what_a_first_attempt_has_lacked_from_its_start_is_no_change(site):
 
     subjects = {row["subject"] for row in (*report["undone"], *report["kept_revocations"])}
     assert "ida" not in subjects, "line: the first attempt is said to have changed it"
+
+
+@pytest.mark.parametrize("was_deleted", [False, True])
+def test_a_user_whom_a_recovery_has_lost_is_followed_in_the_namesake(site, was_deleted):
+    monday = site.point
+    site.commit(AddUser("nia"))
+    site.commit(ImportPin("nia", FIRST_PIN))
+    site.mark()
+    if was_deleted:
+        site.commit(DeleteUser("nia"), SCRIPT)
+    tuesday, site.point = site.point, monday
+    site.go_back(KEEP)
+    site.commit(AddUser("nia"))
+    later_pin = site.set_pin("nia")
+    site.commit(DeleteUser("nia"))
+    site.commit(RestoreUser("nia"))
+    site.point = tuesday
+
+    site.go_back(KEEP)
+
+    assert site.has_user("nia") != was_deleted
+    assert was_deleted or site.state.read(PINS, b"nia").current == later_pin, "line: a replaced PIN works again"
 
 
 def test_a_failover_only_names_what_a_practice_copy_has_revoked(site):

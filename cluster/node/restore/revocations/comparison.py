@@ -69,6 +69,7 @@ _CONFIRMED_BY: Final[Mapping[str, tuple[Kind, ...]]] = {
 }
 # Likewise, those by which a caller lifts one.
 _LIFTED_BY: Final[Mapping[str, Kind]] = {
+    "user_restored": Kind.USER_DELETED,
     "user_enabled": Kind.USER_DISABLED,
     "user_unblocked": Kind.USER_BLOCKED,
     "token_enabled": Kind.TOKEN_DISABLED,

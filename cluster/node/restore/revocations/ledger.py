@@ -167,6 +167,9 @@ class RevocationLedger:
                 lifted.add(target)
         for target in lifted - after.keys():
             self._lift(target, caller, now_ms)
+        for target in lifted & after.keys():
+            if self._was_at_fork(after[target]):  # a namesake stands in for the subject, which a recovery has lost
+                self._lift(target, caller, now_ms, made_in=self._present.history.counter)
         for target, revocation in after.items():
             is_new = target not in before or before[target].version != revocation.version
             if is_new and not self._is_explained(revocation):
@@ -188,9 +191,10 @@ class RevocationLedger:
         self._present.before_gap.discard(revocation.target)
         self.changed_ms[revocation.target] = now_ms
 
-    def _lift(self, target: Target, caller: str, now_ms: int) -> None:
+    def _lift(self, target: Target, caller: str, now_ms: int, made_in: int | None = None) -> None:
         for entry in self._by_target.get(target, {}).values():
-            entry.lifted_by |= {caller}
+            if made_in in {None, entry.revocation.incarnation}:
+                entry.lifted_by |= {caller}
         self.changed_ms[target] = now_ms
 
     def _list_in_force(self, target: Target) -> list[_Entry]:

@@ -150,6 +150,8 @@ def _counts_for_namesake(revocation: Revocation, own: Account, other: Account) -
             return any(ended_values.has_ended(other.ended, "phone", phone) for phone in phones)
         case Kind.EMAIL_CHANGED:
             return ended_values.has_ended(other.ended, "mail", own.details.mail)
+        case Kind.PIN_CHANGED if own.pin:
+            return other.pin.current != own.pin.current if other.pin else ended_values.has_ended(other.ended, "pin", "")
     return revocation.kind in {Kind.GROUP_JOINED, Kind.VALUE_ENDED}
 
 
