@@ -9,6 +9,7 @@ from tests.admission.factors import Counter, CounterToken
 from tests.admission.history import History, NothingToDraw
 from tests.admission.profiles import STAFF
 from tests.admission.users import User
+from watchword.errors import NotFound
 
 KINDS = {True: "hardware", False: "app"}
 
@@ -45,6 +46,18 @@ def list_tokens(history: History) -> list[ImportedToken]:
     return [token for token in history.find(ImportedToken) if token.holder in list_users(history)]
 
 
+def note_token_id(history: History, token: ImportedToken) -> bool:
+    """A token gets a new ID whenever it is added. Returns whether the site has it."""
+    try:
+        token_id = history.site.caller().find_token(token.counter.name).token_id
+    except NotFound:
+        return False
+    for holding in history.find(CounterToken):
+        if holding.counter is token.counter:
+            holding.token_id = token_id
+    return True
+
+
 @draw(2)
 def import_again(history: History) -> None:
     """Import all rows, and then try everything of their users."""
@@ -55,9 +68,12 @@ def import_again(history: History) -> None:
         file = write_tokens(history, [token for token in tokens if token.counter.is_hardware == is_hardware])
         site.attempt("token", "import", file, "--kind", kind, by=caller)  # it fails if it skips every row
     gates = [gate for user in users for gate in (*user.first_gates, user.is_in_payroll)]
-    history.model.record_import(caller, "imports the files", gates + [gate for each in tokens for gate in each.gates])
     for token in tokens:
-        token.token_id = token.token_id or site.caller().find_token(token.counter.name).token_id
+        is_present = not history.model.is_new(token.is_kept) or note_token_id(history, token)
+        is_revoked = any(map(history.model.is_shut, [*token.gates, *token.holder.is_active]))
+        if is_present or not is_revoked:  # an import may skip a token that a recovery has lost, if that was revoked
+            gates += token.gates
+    history.model.record_import(caller, "imports the files", gates)
     history.check(lambda each: each.holder in users)
 
 
@@ -105,6 +121,6 @@ def revive_token(history: History) -> None:
     token = history.pick(each for each in tokens if history.model.is_shut(each.is_kept))
     words = "token", "import", write_tokens(history, tokens), "--kind", "hardware", "--revive", token.counter.name
     history.command(*words, opens=token.gates)
-    token.token_id = history.site.caller().find_token(token.counter.name).token_id
+    note_token_id(history, token)
     token.was_revoked_by_file = False
     history.check(lambda each: each in tokens)
