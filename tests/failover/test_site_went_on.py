@@ -114,11 +114,19 @@ async def test_an_abandoned_restore_holds_and_does_not_fence_the_site_that_went_
     run(cluster, "user", "disable", "leaver")
     await until_archived(cluster, share)
 
-    serve(cluster, spare).says('"started"')
+    process = serve(cluster, spare)
+    process.says('"started"')
     await until_problem(spare, "archive_ahead")
 
     await asyncio.sleep(NOTICES_S)
     assert await is_accepted(cluster, cluster.profile.endpoints[0], "alice", code(0))
+
+    assert process.end() == 0
+    done = command(cluster, "failover", "--dir", spare, "--yes")  # it goes on from a state whose members are the site's
+    assert (done.returncode, "doesn't fence them" in done.stderr) == (0, True), done.stderr
+    serve(cluster, spare).says('"serving"')
+    await asyncio.sleep(NOTICES_S)
+    assert await is_accepted(cluster, cluster.profile.endpoints[0], "alice", code(1))
 
 
 async def test_without_a_folder_a_restored_node_that_has_paused_fences_only_on_command(start, tmp_path):

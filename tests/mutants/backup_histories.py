@@ -30,7 +30,7 @@ _ROWS = (
     (
         "history_forgotten_at_restart",
         OWN,
-        Archiver.is_own_since,
+        Archiver._has_only_own_files_since,
         " and not self.is_stopped",
         "",
         "after_a_revert_the_problem_stays_and_the_folder_is_left_alone",

@@ -5,6 +5,7 @@ import random
 import pytest
 from msgspec.structs import replace
 
+from cluster.node.backup.backup_directory import BackupDirectory
 from cluster.node.histories.folder_search import FolderSearch, Question
 from cluster.node.histories.pause_watch import FolderFinding, FormerNodes
 from cluster.state.core.store import IDENTITY, SINGLE
@@ -14,6 +15,7 @@ from cluster.state.members.other_uses import other_uses
 from cluster.state.sign_in.commands import Verify
 from cluster.state.tokens.records import TOKENS, Token, TokenStatus, TokenType
 from cluster.state.users.commands import DisableUser
+from datastore.header import Identity
 from datastore.keys import KeyRing, new_kek
 from factors.otp import Algorithm
 from tests.support.node.archive_stage import KEYS, PATH
@@ -110,6 +112,15 @@ def test_neither_the_past_nor_the_fenced_side_of_a_failover_counts(live):
     new = fail_over(restored)
     work(5, restored, new)
     assert search(new).uses == (), "the fenced side holds the site"
+
+
+def test_another_site_on_the_share_does_not_count(live):
+    other = Identity("f" * 32, 2, "2e" * 16)
+    directory = BackupDirectory(
+        live.stage.files, PATH, other, "a" * 32, keys=lambda: KEYS, random=random.randbytes, wall_ms=lambda: 1
+    )
+    directory.write_entries(live.stage.entries, bytes(32))
+    assert search(live).uses == ()
 
 
 def test_a_returning_node_writes_nothing_until_the_cluster_could_decide(live):
