@@ -24,7 +24,7 @@ def exclusion_of(reads: Reads, index: RuleIndex, application: str, now_ms: int) 
     """The refusal of all sign-ins to this application; None if it is known, or if nothing is restricted."""
     if not is_site_restricted(reads, index, now_ms) or is_known(reads, index, application):
         return None
-    if command_version_of(reads) < features.KNOWN_APPLICATIONS:
+    if not is_enforced(reads):
         return None
     return UnknownApplication(_NAME, action=Action.DENY, note=application)
 
