@@ -25,8 +25,8 @@ def released_package(version: str, kind: str = "deb") -> Path:
             bases.call("git", "-C", bases.ROOT, "archive", "--output", f"{source}/.tar", COMMITS[version])
             bases.call("tar", "-C", source, "-xf", f"{source}/.tar")
             has_builder = Path(source, "packaging/builder").exists()  # from 0.9.0 on
-            builder = ("packaging/builder", kind) if has_builder else ("-m", "tests.install.packages")
-            options = ("--release=12", "--fast", "--out", folder)
+            builder = ("packaging/builder", kind) if has_builder else ("-m", "tests.install.packages", "--release=12")
+            options = ("--fast", "--out", folder)
             bases.call("env", "--chdir", source, sys.executable, *builder, *options)
 
     return next(bases.kept(f"{kind}-{version}", build).glob(f"watchword_{version}_*"))

@@ -29,7 +29,7 @@ def released_image(version):
     def save(folder):
         file = folder / "Containerfile"
         file.write_text(call("git", "-C", ROOT, "show", f"{COMMITS[version]}:packaging/containers/Containerfile"))
-        save_image(folder, version, bases.distribution(12), released_package(version), file)
+        save_image(folder, version, image.python_base(), released_package(version), file)
 
     return bases.kept(f"image-{version}", save) / "image.tar"
 
