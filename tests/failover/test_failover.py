@@ -97,8 +97,11 @@ async def test_a_failover_fences_the_old_side_and_rejoin_repeats_its_revocations
         assert [each.old_side for each in changes.coverage.gaps] == [True]
         assert len((await client.list_sign_ins(ListSignInsRequest(user_id="bob"))).sign_ins) == 3
     repeated = run(cluster, "rejoin", "--dir", cluster.node(1), "--compare", "--yes")["revocations"]
-    assert [each["repeated"] for each in repeated] == [True] * 7
-    assert run(cluster, "rejoin", "--dir", cluster.node(1), "--compare")["revocations"] == []
+    assert {each["kind"] for each in repeated if each["repeated"]} == kinds
+    (rules,) = (each["file"] for each in repeated if each["kind"] == "rules_changed")
+    run(cluster, "rules", "apply", rules, "--yes")
+    left = run(cluster, "rejoin", "--dir", cluster.node(1), "--compare")["revocations"]
+    assert [(each["kind"], each["offered"]) for each in left] == [("token_deleted", False)], "it was only disabled"
     assert readiness(cluster, 2) == "fenced"
 
 

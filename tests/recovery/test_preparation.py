@@ -169,7 +169,8 @@ def test_a_dry_run_changes_nothing_and_reports_what_the_restore_does(site, tmp_p
     assert run([*words, "--dir", str(tmp_path / "node-1")]) == 0
     dry, real = map(json.loads, capsys.readouterr().out.splitlines())
     assert (dry["counts"]["users"], len(dry["undone"])) == (3, 2)
-    assert {key for key in dry if dry[key] != real[key]} == {"dry_run", "incarnation_id", "member_id", "config", "kek"}
+    of_new_node = {"incarnation_id", "member_id", "config", "kek", "fences_former_nodes"}
+    assert {key for key in dry if dry[key] != real[key]} == {"dry_run", *of_new_node}
     monkeypatch.setattr(memory, "available_bytes", lambda: memory.FIXED_BYTES)
     assert run([*words, "--dry-run"]) == 1
     assert json.loads(capsys.readouterr().err)["error"] == "NOT_ENOUGH_MEMORY"
