@@ -84,9 +84,9 @@ def finish(history: History) -> None:
     site.limit_services()
     history.directory.restart_connector()
     synchronize(history)
-    recovery_key = clients.add_permanent_recipient(history)
+    clients.add_permanent_recipient(history)
     history.check()
-    clients.back_up_for(history, recovery_key)
+    site.run("backup", "create", site.share)  # as the manual says, since the new key opens no earlier file
 
     for name in ("staff", "site", "emails", "phones", "passkeys"):
         site.run("break-in", "confirm", name, "--yes")

@@ -210,7 +210,7 @@ def add_backup_recipient(history: History) -> None:
     history.issue(caller, key)
 
 
-def add_permanent_recipient(history: History) -> BackupKey:
+def add_permanent_recipient(history: History) -> None:
     """Turn backups on, with the recovery key that restores use."""
     key = new_recovery_key(history)
     key.is_permanent = True
@@ -220,25 +220,7 @@ def add_permanent_recipient(history: History) -> BackupKey:
         backups["recipients"] = [*backups.get("recipients", []), key.recipient]
 
     history.site.edit_site_file(edit)
-    return history.issue(OPERATOR, key)
-
-
-def back_up_for(history: History, key: BackupKey) -> None:
-    """Select "Back up now", as the manual says, since a new recovery key opens no earlier file."""
-    site = history.site
-    tried = set()
-
-    def opens_newest() -> bool:
-        newest = max(site.share.glob("*.backup"), key=lambda file: file.stat().st_mtime)
-        if newest in tried:
-            return False
-        tried.add(newest)
-        if site.attempt("backup", "verify", newest, "--kek", key.file).returncode == 0:
-            return True
-        site.caller().request_backup()  # again, if the writer had not yet taken the new recipient
-        return False
-
-    wait_for(opens_newest, "a stored backup for the new recovery key")
+    history.issue(OPERATOR, key)
 
 
 def store_web_certificate(history: History) -> None:
