@@ -327,7 +327,11 @@ class Site:
             current = {each.name for each in listed.machines if _has_applied(each, listed)}
             return names <= current
 
-        wait_for(have_applied, "the agents")
+        try:
+            wait_for(have_applied, "the agents")
+        except AssertionError as error:
+            error.add_note(f"{self.caller().get_status().node.id} lists:\n{self.caller().list_machines()}")
+            raise
         for machine in self.machines:
             machine.has_changed_cluster = False
 
