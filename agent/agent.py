@@ -201,11 +201,12 @@ class Agent:
             return
         if await self._authority.install(self._client, self._kept, progress.authority):
             self._dealt_with = None
+        # At every step, because a delivery that counts as dealt with may have brought a node that had just joined.
+        await self._learn(progress.endpoints)
         if progress != self._dealt_with:
             is_repeated = self._dealt_with is None
             self._has_interrupted = False
             await certificates.renew_own(self._client, self._profile)
-            await self._learn(progress.endpoints)
             if progress.changed_ms:
                 await self._take()
             else:  # there is no site file, for instance after a restore to a time before it
