@@ -24,7 +24,14 @@ BECAME_OPTIONAL = ": False, now True"  # a parameter that has a default now can 
 # The calls since the last release that other programs may use, such as "Challenges.Assess". They become a promise.
 NEW_PUBLIC_CALLS: set[str] = set()
 # What the open release ends on purpose. The changelog has the upgrade step. A release empties this.
-ENDED: set[str] = set()
+ENDED: set[str] = {
+    ".watchword.blocking.Client.repeat_access",
+    ".watchword.client.Client.repeat_access",
+    ".watchword.v1.ReplaceRulesRequest.bindings",
+    *(f".watchword.v1.GroupBindings.{field}" for field in ("entries", "names")),
+    *(f".watchword.v1.GroupBindings.Entry.{field}" for field in ("id", "lease", "name")),
+    *(f".watchword.v1.GroupBindings.Name.{field}" for field in ("is_ambiguous", "is_inherited", "name", "sources")),
+}
 
 
 @cache
@@ -46,8 +53,8 @@ def test_what_a_program_uses_of_a_release_is_still_there(contracts: tuple[dict[s
     assert {part: len(content) > 50 for part, content in old.items()} == dict.fromkeys(old, True)
     assert set(missing(old["commands"], new["commands"])) <= ENDED
     assert set(missing(old["messages"], new["messages"])) <= ENDED
-    assert old["client"].keys() - new["client"].keys() == set()
-    assert [each for each in missing(old["client"], new["client"]) if not each.endswith(BECAME_OPTIONAL)] == []
+    assert {f".{name}" for name in old["client"].keys() - new["client"].keys()} <= ENDED
+    assert {each for each in missing(old["client"], new["client"]) if not each.endswith(BECAME_OPTIONAL)} <= ENDED
     assert set(old["reasons"]) - set(new["reasons"]) == set()
 
 

@@ -23,7 +23,7 @@ def test_a_lost_cluster_is_restored(source: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("seed", "source"), long_except([(2, "backup"), (3, "copy"), (6, "archive"), (1, None)], (2, "backup"))
+    ("seed", "source"), long_except([(9, "backup"), (3, "copy"), (6, "archive"), (1, None)], (9, "backup"))
 )
 def test_restored_users_use_no_code_twice(seed: int, source: str | None) -> None:
     outcome = run_seed(seed, nodes=3, severity=0.3, source=source, emphasis={"mistaken_deletion": 0.05})
