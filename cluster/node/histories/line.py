@@ -42,7 +42,7 @@ def relate(history: History, own: History, histories: Sequence[History] = ()) ->
 def trace_line(own: History, histories: Sequence[History]) -> list[History]:
     """The line through `own`, oldest first. Where nothing tells which branch of an incarnation is on it, it has all."""
     given = dict.fromkeys([own, *histories])
-    known = sorted([*given, *_list_lost_ancestors([*given])], key=lambda each: _rank(each, own))
+    known = sorted([*given, *_list_ancestors_without_files([*given])], key=lambda each: _rank(each, own))
     verdicts = {history: _find_verdict(history, own) for history in known}
     line: list[History] = []
     for place, history in enumerate(known):
@@ -56,12 +56,12 @@ def trace_line(own: History, histories: Sequence[History]) -> list[History]:
 
 
 def _rank(history: History, own: History) -> tuple[int, int, bool]:
-    """Numbers give the order, since clocks may be wrong. Two recoveries that missed each other have the same."""
+    """Sort by incarnation number, since clocks may be wrong, and histories with one number by their start."""
     is_own_incarnation = history.incarnation == own.incarnation
     return history.counter, (own if is_own_incarnation else history).began_ms or 0, history is not own
 
 
-def _list_lost_ancestors(histories: Sequence[History]) -> Iterator[History]:
+def _list_ancestors_without_files(histories: Sequence[History]) -> Iterator[History]:
     """The incarnations whose files are gone, as far as the origins of their descendants show them."""
     seen = {history.incarnation for history in histories}
     for history in histories:
@@ -176,7 +176,7 @@ def as_reverted(history: History, foreign: ForeignEntry | None) -> History:
 
 
 def as_replaced(history: History, successor: OtherUse | None) -> History:
-    """The history of nodes that hold because of this use. It was the site's only until that incarnation began."""
+    """Return `history` as ending when its `successor` began. Its nodes wrote the later entries during a hold."""
     if successor is None or history.written_ms is None or successor.began_ms <= (history.began_ms or 0):
         return history
     return replace(history, written_ms=min(history.written_ms, successor.began_ms))

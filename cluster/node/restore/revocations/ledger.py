@@ -132,7 +132,7 @@ class RevocationLedger:
         later.vocabulary = later.vocabulary.with_wrapped_handlers(partial(self._watch, stretch))
 
     def is_inherited(self, revocation: Revocation) -> bool:
-        """Whether the fork of a concluded history differs from the restored state in this fact, or in its subject."""
+        """Whether this revocation's target already differed at the fork, or its subject was missing there."""
         forks = (stretch.inherited or {} for stretch in self._concluded.values())
         return any(revocation.target in shown or has_gone_with_subject(revocation, shown) for shown in forks)
 
